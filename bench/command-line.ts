@@ -5,17 +5,12 @@ import { UsageError } from "./usage-error.ts";
 
 /** Without a name, the first row with a given option selects the scenario. Released command lines depend on this order. */
 const impliedBy: readonly (readonly [ScenarioName, options: readonly string[]])[] = [
-  ["nodes", ["nodes"]],
   ["stalls", ["stalls"]],
-  ["growth", ["growth"]],
-  ["lists", ["lists"]],
-  ["heartbeats", ["heartbeats"]],
-  ["capacity", ["capacity"]],
   ["matrix", ["matrix", "members", "tls"]],
   ["kubernetes", ["megabytes", "baseline"]],
-  ["production", ["generator", "only", "tail", "other-node", "json"]],
+  ["production", ["generator", "only", "other-node", "json"]],
 ];
-const selectors = { stalls: flag, growth: flag, lists: flag, matrix: flag };
+const selectors = { stalls: flag, matrix: flag };
 
 function selectScenario(args: readonly string[]): ScenarioName {
   if (args.length > 0 && !args[0].startsWith("-")) {

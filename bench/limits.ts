@@ -1,7 +1,4 @@
-/**
- * npm run bench:limits: the machine's upper bounds, to compare with a member measured at about the same time:
- * sequential appends with fdatasync, and a gRPC echo without a store (bench/grpc-echo.ts).
- */
+/** npm run bench:limits: the rate of sequential appends with fdatasync, to compare with a member measured at about the same time. */
 import { fdatasync, openSync, closeSync, write } from "node:fs";
 import { join } from "node:path";
 import { Latencies } from "./latencies.ts";

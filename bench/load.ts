@@ -18,11 +18,7 @@ export interface Job {
     | "watch"
     | "keepalive"
     | "load"
-    | "range-under-writes"
-    | "range-stream"
-    | "keys-only"
-    | "slow-list"
-    | "slow-range-stream";
+    | "range-under-writes";
   /** The client ports of all members, the leader's first. Connections are distributed round-robin. */
   readonly ports: readonly number[];
   readonly tls?: TlsFiles | undefined;
@@ -34,10 +30,6 @@ export interface Job {
   readonly keys: number;
   /** The range limit of a `list`. */
   readonly limit?: number;
-  /** The value size for `load`. Default: 256. */
-  readonly valueBytes?: number;
-  /** For `put`: the number of idle watchers, each on its own key that is never written. */
-  readonly watchers?: number;
 }
 
 export interface Result {
@@ -125,24 +117,12 @@ function pool(count: number, make: (index: number) => Uint8Array): Uint8Array[] 
 
 async function unary(job: Job, path: string, bodies: readonly Uint8Array[]): Promise<Result> {
   const clients = await connect(job);
-  await addIdleWatchers(clients, job.watchers ?? 0);
   const loops = new Loops();
   loops.start(job.streams, (slot, done) =>
     clients[slot % clients.length].unary(path, bodies[random(bodies.length)], done),
   );
   await loops.run(job);
   return loops.result();
-}
-
-/** Resolves when all watches are created. */
-async function addIdleWatchers(clients: readonly RawClient[], count: number): Promise<void> {
-  const createWatch = (index: number): Promise<void> =>
-    new Promise((resolve) =>
-      clients[index % clients.length]
-        .stream("/etcdserverpb.Watch/Watch", () => resolve())
-        .sendMessage(requests.watch(requests.keyOf(index, "/registry/beside")), false),
-    );
-  await Promise.all(Array.from({ length: count }, (_, index) => createWatch(index)));
 }
 
 /** Each stream creates a key, updates it four times guarded by its mod revision, and moves on to the next key. */
@@ -240,7 +220,6 @@ async function load(job: Job): Promise<Result> {
   const latencies = new Latencies();
   const started = clock.monotonic();
   let next = 0;
-  const content = job.valueBytes === undefined ? requests.value : Buffer.alloc(job.valueBytes, "v");
   await Promise.all(
     Array.from(
       { length: job.streams },
@@ -249,7 +228,7 @@ async function load(job: Job): Promise<Result> {
           const put = (): void => {
             if (next >= job.keys) return resolve();
             const issued = clock.monotonic();
-            clients[slot % clients.length].unary(kv("Put"), requests.put(requests.keyOf(next++), content), () => {
+            clients[slot % clients.length].unary(kv("Put"), requests.put(requests.keyOf(next++)), () => {
               latencies.record(clock.monotonic() - issued);
               put();
             });
@@ -289,45 +268,6 @@ async function rangeUnderWrites(job: Job): Promise<Result> {
   return reads.result();
 }
 
-/** One list of all keys, read at 32 MiB per second. `count` is in bytes. */
-async function slowList(job: Job, path: string): Promise<Result> {
-  const bytesPerSecond = 32 << 20;
-  const client = await RawClient.connect(job.ports[0], job.tls);
-  const started = clock.monotonic();
-  const stream = client.slowUnary(path, requests.list(requests.keyOf(0), 0), bytesPerSecond);
-  while (!stream.isComplete && clock.monotonic() - started < job.seconds * 1000) await sleep(0.05);
-  return { count: stream.readBytes, seconds: (clock.monotonic() - started) / 1000, p50: 0, p99: 0, max: 0 };
-}
-
-/**
- * Runs lists sequentially, after one to warm up, for at least `seconds` and at least three times.
- *
- * @param valueBytes - a response with fewer value bytes per key is reported as incomplete.
- */
-async function lists(job: Job, path: string, request: Uint8Array, valueBytes: number): Promise<Result> {
-  const [client] = await connect(job);
-  const sizeMin = job.keys * (requests.keyOf(0).length + valueBytes);
-  const list = (): Promise<void> =>
-    new Promise((resolve, reject) =>
-      client.unary(path, request, (_, size) =>
-        size > sizeMin ? resolve() : reject(new Error(`a list has ${size} bytes, and must have more than ${sizeMin}`)),
-      ),
-    );
-  await list();
-  process.stdout.write("measuring\n");
-  const latencies = new Latencies();
-  const started = clock.monotonic();
-  while (latencies.count < 3 || clock.monotonic() - started < job.seconds * 1000) {
-    const issued = clock.monotonic();
-    await list();
-    latencies.record(clock.monotonic() - issued);
-  }
-  const seconds = (clock.monotonic() - started) / 1000;
-  process.stdout.write("measured\n");
-  const [p50, p99, max] = [0.5, 0.99, 1].map((share) => latencies.percentile(share));
-  return { count: latencies.count, seconds, p50, p99, max };
-}
-
 function run(job: Job): Promise<Result> {
   const { keys } = job;
   switch (job.operation) {
@@ -365,14 +305,6 @@ function run(job: Job): Promise<Result> {
       return keepAlive(job);
     case "range-under-writes":
       return rangeUnderWrites(job);
-    case "slow-list":
-      return slowList(job, kv("Range"));
-    case "slow-range-stream":
-      return slowList(job, kv("RangeStream"));
-    case "range-stream":
-      return lists(job, kv("RangeStream"), requests.list(requests.keyOf(0), 0), job.valueBytes ?? 0);
-    case "keys-only":
-      return lists(job, kv("Range"), requests.list(requests.keyOf(0), 0, true), 0);
     default:
       return load(job);
   }

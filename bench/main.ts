@@ -6,22 +6,16 @@ import { removeFolder } from "../test/support/process.ts";
 import { audit } from "./audit.ts";
 import { autoJoin } from "./auto-join.ts";
 import { bursts } from "./bursts/compare.ts";
-import { capacity } from "./capacity.ts";
 import { client } from "./client.ts";
 import { help, parseCommandLine } from "./command-line.ts";
 import { faults } from "./faults/compare.ts";
-import { growth } from "./growth.ts";
-import { heartbeats } from "./heartbeats.ts";
 import { kubernetes } from "./kubernetes/compare.ts";
 import { leases } from "./leases.ts";
 import { limits } from "./limits.ts";
-import { lists } from "./lists.ts";
 import { matrix } from "./matrix.ts";
 import { migration } from "./migration/compare.ts";
-import { nodes } from "./nodes/compare.ts";
 import { operations } from "./operations.ts";
 import { production } from "./production/compare.ts";
-import { reads } from "./reads.ts";
 import type { OptionsOf, ScenarioName } from "./scenarios.ts";
 import { size } from "./size/compare.ts";
 import { large } from "./size/large.ts";
@@ -37,19 +31,13 @@ const implementations: { [Name in ScenarioName]: (options: OptionsOf<Name>) => P
   kubernetes,
   production,
   matrix,
-  nodes,
   stalls,
   bursts,
   faults,
   "slow-disks": slowDisks,
-  growth,
-  lists,
-  heartbeats,
-  capacity,
   operations,
   large,
   size,
-  reads,
   leases,
   tenants,
   audit,

@@ -1,5 +1,4 @@
 /** A minimal gRPC client for load generators: raw HTTP/2 streams, pre-encoded requests, and undecoded responses. */
-import { emptyBytes } from "../src/base/bytes.ts";
 import { prefixSize, writePrefix } from "../src/grpc/message-reader.ts";
 import { Http2Client, PreparedHeaders } from "../src/http2/client.ts";
 import { FieldKind } from "../src/http2/header-field.ts";
@@ -16,11 +15,8 @@ export const clock = new NodeClock();
 const network = new NodeNetwork();
 const log = createStderrLogger("error");
 
-/**
- * Receives the message of a unary response; the callee owns the bytes. `size` covers all messages with their length
- * prefixes.
- */
-export type ResponseCallback = (message: Uint8Array, size: number) => void;
+/** `size` covers all messages of the response with their length prefixes. */
+export type ResponseCallback = (size: number) => void;
 
 export type FailureCallback = (status: string) => void;
 
@@ -42,18 +38,14 @@ export class RawClient {
     return new RawClient(new Http2Client(connection, { clock }), `127.0.0.1:${port}`);
   }
 
-  /**
-   * @param keepsBody - if false, `onResponse` receives an empty message and the response bytes are only counted.
-   * @param failed - receives the status of a failed call. Without it, a failure ends this process.
-   */
+  /** @param failed - receives the status of a failed call. Without it, a failure ends this process. */
   unary(
     path: string,
     request: Uint8Array,
     onResponse: ResponseCallback,
-    keepsBody = false,
     failed?: FailureCallback,
   ): void {
-    const stream = new RawStream(this.#client, onResponse, keepsBody);
+    const stream = new RawStream(this.#client, onResponse);
     stream.failed = failed;
     this.#client.sendRequest(stream, this.#prepared(path), false);
     stream.sendMessage(request, true);
@@ -64,14 +56,6 @@ export class RawClient {
     const stream = new WriteStream(this.#client, onResponse);
     this.#client.sendRequest(stream, this.#prepared(path), false);
     stream.sendMessage(request, true);
-  }
-
-  /** A unary call whose response is consumed at `bytesPerSecond`. Ends with the connection. */
-  slowUnary(path: string, request: Uint8Array, bytesPerSecond: number): SlowStream {
-    const stream = new SlowStream(this.#client, bytesPerSecond);
-    this.#client.sendRequest(stream, this.#prepared(path), false);
-    stream.sendMessage(request, true);
-    return stream;
   }
 
   /** A stream whose messages are not decoded: `onMessage` is called once for each. */
@@ -155,28 +139,22 @@ abstract class SendingStream extends Http2Stream {
   protected abstract ended(): void;
 }
 
-export class RawStream extends SendingStream {
+class RawStream extends SendingStream {
   readonly #onResponse: ResponseCallback;
-  readonly #keepsBody: boolean;
-  #body: Uint8Array = emptyBytes;
   #size = 0;
 
-  constructor(client: Http2Client, onResponse: ResponseCallback, keepsBody: boolean) {
+  constructor(client: Http2Client, onResponse: ResponseCallback) {
     super(client);
     this.#onResponse = onResponse;
-    this.#keepsBody = keepsBody;
   }
 
-  onData(bytes: Uint8Array, start: number, end: number): void {
+  onData(_bytes: Uint8Array, start: number, end: number): void {
     this.session.consumed(this, end - start);
     this.#size += end - start;
-    if (!this.#keepsBody) return;
-    const chunk = bytes.subarray(start, end);
-    this.#body = this.#body.length === 0 ? new Uint8Array(chunk) : Buffer.concat([this.#body, chunk]);
   }
 
   protected ended(): void {
-    this.#onResponse(this.#body.subarray(prefixSize), this.#size);
+    this.#onResponse(this.#size);
   }
 }
 
@@ -246,31 +224,5 @@ export class CountedStream extends SendingStream {
 
   protected ended(): void {
     // No caller waits for the end of this stream.
-  }
-}
-
-/** Releases the flow-control window at a fixed rate. */
-export class SlowStream extends RawStream {
-  /** Bytes consumed so far. */
-  readBytes = 0;
-  isComplete = false;
-  #pendingBytes = 0;
-
-  constructor(client: Http2Client, bytesPerSecond: number) {
-    super(client, () => (this.isComplete = true), false);
-    const tickMs = 10;
-    clock.setTicker(() => this.#consume((bytesPerSecond / 1000) * tickMs), tickMs);
-  }
-
-  override onData(_bytes: Uint8Array, start: number, end: number): void {
-    this.#pendingBytes += end - start;
-  }
-
-  #consume(maxBytes: number): void {
-    const size = Math.min(this.#pendingBytes, Math.floor(maxBytes));
-    if (size === 0 || this.isComplete) return;
-    this.#pendingBytes -= size;
-    this.readBytes += size;
-    this.session.consumed(this, size);
   }
 }

@@ -12,19 +12,6 @@ export interface Row {
   })[];
 }
 
-export interface CapacityRow {
-  readonly contender: string;
-  readonly keys: number;
-  readonly loadSeconds: number;
-  readonly rss: number;
-  readonly rssPeak: number;
-  readonly startMs: number;
-  readonly rssAfterStart: number;
-  /** Growth of the resident memory while one client slowly read a list of all keys. */
-  readonly slowListRss: number;
-  readonly slowListSeconds: number;
-}
-
 const figures = {
   rate: (run: Row["runs"][number]) => run.count / run.seconds,
   p50: (run: Row["runs"][number]) => run.p50,
@@ -78,33 +65,6 @@ export function printTable(rows: readonly Row[]): void {
   });
   print([header, ...lines]);
   console.log("ratio: throughput quorate/etcd; p99 and CPU ratio: etcd/quorate. Above 1 is always better for quorate.");
-}
-
-export function printCapacity(rows: readonly CapacityRow[]): void {
-  print([
-    [
-      "server",
-      "keys",
-      "load s",
-      "RSS MB",
-      "peak MB",
-      "restart ms",
-      "RSS MB after restart",
-      "slow list s",
-      "RSS growth MB",
-    ],
-    ...rows.map((row) => [
-      row.contender,
-      String(row.keys),
-      row.loadSeconds.toFixed(1),
-      mebibytes(row.rss),
-      mebibytes(row.rssPeak),
-      String(Math.round(row.startMs)),
-      mebibytes(row.rssAfterStart),
-      row.slowListSeconds.toFixed(1),
-      mebibytes(row.slowListRss),
-    ]),
-  ]);
 }
 
 export function mebibytes(bytes: number): string {

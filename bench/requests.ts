@@ -31,10 +31,10 @@ export function range(key: Uint8Array, serializable: boolean): Uint8Array {
   return RangeRequest.encode(RangeRequest.create({ key, serializable })).finish();
 }
 
-/** Lists `limit` keys starting at `key`. A limit of 0 lists all. */
-export function list(key: Uint8Array, limit: number, keysOnly = false): Uint8Array {
+/** Lists `limit` keys starting at `key`. */
+export function list(key: Uint8Array, limit: number): Uint8Array {
   const rangeEnd = Buffer.from("/registry/pods/bench0");
-  return RangeRequest.encode(RangeRequest.create({ key, rangeEnd, limit: BigInt(limit), keysOnly })).finish();
+  return RangeRequest.encode(RangeRequest.create({ key, rangeEnd, limit: BigInt(limit) })).finish();
 }
 
 const guarded = decodeTxnRequest(
@@ -52,13 +52,13 @@ const guarded = decodeTxnRequest(
  * each request because the revision changes. Uses the specialized codec: with the generated one, the load generator
  * costs as much as the server.
  */
-export function guardedPut(key: Uint8Array, modRevision: number, content = value, lease = 0n): Uint8Array {
+export function guardedPut(key: Uint8Array, modRevision: number): Uint8Array {
   const [compare] = guarded.compare;
   const [success] = guarded.success;
   const [failure] = guarded.failure;
   compare.key = key;
   compare.modRevision = modRevision;
-  if (success.kind === "put") Object.assign(success.put, { key, value: content, lease });
+  if (success.kind === "put") success.put.key = key;
   if (failure.kind === "range") failure.range.key = key;
   return encodeTxnRequest(guarded);
 }
@@ -104,8 +104,8 @@ export function watch(key: Uint8Array): Uint8Array {
   return WatchRequest.encode(WatchRequest.create({ createRequest: { key } })).finish();
 }
 
-export function leaseGrant(id: bigint, seconds = 600n): Uint8Array {
-  return LeaseGrantRequest.encode({ ID: id, TTL: seconds }).finish();
+export function leaseGrant(id: bigint): Uint8Array {
+  return LeaseGrantRequest.encode({ ID: id, TTL: 600n }).finish();
 }
 
 /** The revision in the header of the response that begins at `start`. */

@@ -39,7 +39,6 @@ const seedRange = {
   },
 };
 const servers = { go, contender };
-const listeners = { tls: flag, split: flag };
 
 export const commonOptions = {
   folder: text("a directory on the disk to measure"),
@@ -66,7 +65,6 @@ export const scenarios = {
       only,
       rounds,
       quick: flag,
-      tail: flag,
       ...servers,
       baseline,
       "other-node": otherNode,
@@ -85,21 +83,10 @@ export const scenarios = {
       seconds,
       rounds,
       quick: flag,
-      ...listeners,
+      tls: flag,
+      split: flag,
       ...servers,
       json,
-    },
-  },
-  nodes: {
-    summary: "Latency at the write rate of a Kubernetes cluster; --beside adds busy processes",
-    options: {
-      nodes: withDefault(count, 5_000),
-      members: withDefault(count, 3),
-      beside: withDefault(listOf(nonNegative), [0]),
-      seconds: withDefault(positive, 30),
-      rounds,
-      quick: flag,
-      ...servers,
     },
   },
   stalls: {
@@ -147,30 +134,6 @@ export const scenarios = {
       json,
     },
   },
-  growth: {
-    summary: "Cost by number of keys, watchers and members",
-    options: {
-      "key-counts": withDefault(listOf(count), [10_000, 100_000, 1_000_000]),
-      "watcher-counts": withDefault(listOf(count), [10, 1_000, 10_000]),
-      "member-counts": withDefault(listOf(count), [1, 3, 5]),
-      seconds,
-      quick: flag,
-      ...listeners,
-      ...servers,
-    },
-  },
-  lists: {
-    summary: "Long lists with RangeStream, and keys-only ranges",
-    options: { seconds, rounds, quick: flag, ...servers },
-  },
-  heartbeats: {
-    summary: "The longest gap between heartbeats during maintenance of --heartbeats keys",
-    options: { heartbeats: withDefault(count, 1_000_000) },
-  },
-  capacity: {
-    summary: "Memory and restart time with --capacity keys",
-    options: { capacity: withDefault(count, 1_000_000), ...listeners, ...servers },
-  },
   operations: {
     summary: "Restore, snapshot, defragmentation, compaction and backup under writes",
     options: {
@@ -201,16 +164,6 @@ export const scenarios = {
       go: text("a directory with upstream's etcd and etcdutl"),
       quorate: text("a directory with quorate's etcd and etcdutl"),
       contender,
-    },
-  },
-  reads: {
-    summary: "Gets, lists and watched puts on one member with 200 MB of values",
-    options: {
-      only: withDefault(text("a part of a row's title"), ""),
-      seconds: withDefault(positive, 2),
-      rounds,
-      ...servers,
-      baseline,
     },
   },
   leases: {

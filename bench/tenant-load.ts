@@ -67,7 +67,7 @@ export async function runTenant({ role, ports, tls, greedy }: TenantJob): Promis
       then?.();
     };
     const { path } = operation === "put" ? methods.put : methods.range;
-    client.unary(path, requests[operation][sent++ % requests[operation].length], succeeded, false, rejected);
+    client.unary(path, requests[operation][sent++ % requests[operation].length], succeeded, rejected);
   };
   const repeat = (client: RawClient, operation: Operation): void =>
     send(client, operation, () => repeat(client, operation));

@@ -39,12 +39,12 @@ export function diskReadBytesOf(pid: number): number {
   return field(readFileSync(`/proc/${pid}/io`, "latin1"), "read_bytes");
 }
 
-/** @returns the result of `work`, and how many bytes the process's resident memory rose above `before` meanwhile. */
+/** @returns the result of `work`, and how many bytes the process's resident memory rose meanwhile. */
 export async function withMemoryGrowth<Result>(
   pid: number,
   work: () => Promise<Result>,
-  before = usageOf(pid).residentBytes,
 ): Promise<[Result, number]> {
+  const before = usageOf(pid).residentBytes;
   let peak = before;
   const sampler = setInterval(() => (peak = Math.max(peak, usageOf(pid).residentBytes)), sampleMs);
   const result = await work().finally(() => clearInterval(sampler));

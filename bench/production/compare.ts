@@ -9,10 +9,8 @@ import { format, print } from "../report.ts";
 import { alternate, type Sample, type Server, summary, valuesOf } from "../samples.ts";
 import type { OptionsOf } from "../scenarios.ts";
 import { makeCertificate } from "../servers.ts";
-import { UsageError } from "../usage-error.ts";
 import { buildEtcdGenerator, runEtcdGenerator } from "./etcd-generator.ts";
 import { type LoadJob, type LoadResult, loads } from "./loads.ts";
-import { TailTrace } from "./tail.ts";
 
 const settleMs = 2_000;
 const idleSeconds = 5;
@@ -32,10 +30,9 @@ export async function production(options: OptionsOf<"production">): Promise<Samp
   return samples;
 }
 
-function generatorOf({ generator, tail, root }: OptionsOf<"production">): Generator {
+function generatorOf({ generator, root }: OptionsOf<"production">): Generator {
   const drive: Generator = (job) => runGenerator("production-load.mjs", job);
   if (generator === "quorate") return drive;
-  if (tail) throw new UsageError("--tail needs the times of single requests, which only --generator quorate reports");
   const executable = buildEtcdGenerator(root);
   return (job) =>
     job.operation === "put" || job.operation === "range" ? runEtcdGenerator(executable, job) : drive(job);
@@ -48,9 +45,7 @@ async function* runRound(
 ): AsyncGenerator<Sample> {
   const { work: folder, only, quick } = options;
   const tls = makeCertificate(folder);
-  const trace = options.tail && contender.name === "quorate" ? new TailTrace(folder) : undefined;
-  const started = trace?.traced(contender) ?? contender;
-  const cluster = await RunningCluster.start(started, folder, 3, { tls, isMutual: true, isSplit: false });
+  const cluster = await RunningCluster.start(contender, folder, 3, { tls, isMutual: true, isSplit: false });
   try {
     await sleep(settleMs);
     const idleFrom = cluster.cpuSeconds();
@@ -59,9 +54,8 @@ async function* runRound(
     yield { load: "idle", server, values: { ...idle, "resident MB": cluster.memory().now / 2 ** 20 } };
     for (const load of loads.filter(({ name }) => only?.includes(name) ?? true)) {
       const total = Math.ceil(load.total * (quick ? 0.25 : 1));
-      trace?.begin(cluster.pids);
       const cpuBefore = cluster.cpuSeconds();
-      const { perSecond, p50, p99, slowest = [] } = await generate({ ...load, total, ports: cluster.ports, tls });
+      const { perSecond, p50, p99 } = await generate({ ...load, total, ports: cluster.ports, tls });
       const values = {
         "requests/s": perSecond,
         "p50 ms": p50,
@@ -70,11 +64,9 @@ async function* runRound(
         "resident MB": cluster.memory().now / 2 ** 20,
       };
       yield { load: load.name, server, values };
-      await trace?.explain(slowest, cluster.pids);
     }
   } finally {
     await cluster.stop("SIGKILL");
-    trace?.remove();
   }
 }
 

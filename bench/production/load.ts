@@ -1,11 +1,10 @@
-/** The load generator of the default benchmark, a separate process. Takes a {@link LoadJob} as JSON and prints the result. */
+/** The load generator of the production scenario, a separate process. Takes a {@link LoadJob} as JSON and prints the result. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { WatchRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { RawClient } from "../raw-client.ts";
 import * as requests from "../requests.ts";
 import {
   connectionsMax,
-  type Interval,
   keyBytes,
   keyCount,
   type LoadJob,
@@ -16,7 +15,6 @@ import {
 type Request = (client: number) => Promise<void>;
 
 const job = JSON.parse(process.argv[2]) as LoadJob;
-const now = (): number => performance.timeOrigin + performance.now();
 const connect = (index: number): Promise<RawClient> => RawClient.connect(job.ports[index % job.ports.length], job.tls);
 const keyOf = (index: number): Buffer => Buffer.from(String(index).padStart(keyBytes, "k"));
 const value = Buffer.alloc(valueBytes, "v");
@@ -68,27 +66,25 @@ const operations: Record<LoadJob["operation"], () => Promise<Request>> = {
 
 /** As in etcd's load generator, a request is timed from when it is sent, and time lost in a stall is not made up. */
 async function run(request: Request): Promise<LoadResult> {
-  const intervals: Interval[] = [];
-  const startedMs = now();
+  const latencies: number[] = [];
+  const startedMs = performance.now();
   let dueMs = startedMs;
   let left = job.total;
   const loop = async (client: number): Promise<void> => {
     while (left-- > 0) {
       if (job.rate !== undefined) {
-        dueMs = Math.max(dueMs + 1000 / job.rate, now());
-        if (dueMs > now()) await sleep(dueMs - now());
+        dueMs = Math.max(dueMs + 1000 / job.rate, performance.now());
+        if (dueMs > performance.now()) await sleep(dueMs - performance.now());
       }
-      const sentMs = now();
+      const sentMs = performance.now();
       await request(client);
-      intervals.push([sentMs, now()]);
+      latencies.push(performance.now() - sentMs);
     }
   };
   await Promise.all(Array.from({ length: job.clients }, (_, client) => loop(client)));
-  const perSecond = job.total / ((now() - startedMs) / 1000);
-  const duration = ([startMs, endMs]: Interval): number => endMs - startMs;
-  intervals.sort((a, b) => duration(a) - duration(b));
-  const slowest = intervals.slice(Math.floor(job.total * 0.99));
-  return { perSecond, p50: duration(intervals[job.total >> 1]), p99: duration(slowest[0]), slowest };
+  const perSecond = job.total / ((performance.now() - startedMs) / 1000);
+  latencies.sort((a, b) => a - b);
+  return { perSecond, p50: latencies[job.total >> 1], p99: latencies[Math.floor(job.total * 0.99)] };
 }
 
 const result = await run(await operations[job.operation]());

@@ -37,13 +37,8 @@ export interface LoadJob extends Load {
   readonly tls: TlsFiles;
 }
 
-/** Milliseconds since the Unix epoch, which all processes share. */
-export type Interval = readonly [startMs: number, endMs: number];
-
 export interface LoadResult {
   readonly perSecond: number;
   readonly p50: number;
   readonly p99: number;
-  /** The slowest 1 % of the requests. etcd's load generator does not report them. */
-  readonly slowest?: readonly Interval[];
 }

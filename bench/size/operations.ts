@@ -75,6 +75,6 @@ export async function checkCount(client: Client, objects: Objects): Promise<void
 export function call(raw: RawClient, method: string, request: Uint8Array): Promise<number> {
   return new Promise((resolve, reject) => {
     const failed = (status: string): void => reject(new Error(`${method} failed with status ${status}`));
-    raw.unary(`/etcdserverpb.KV/${method}`, request, (_, size) => resolve(size), false, failed);
+    raw.unary(`/etcdserverpb.KV/${method}`, request, resolve, failed);
   });
 }

@@ -29,6 +29,13 @@ const datasets = {
   *keys(count: number): Iterable<Row> {
     for (let index = 0; index < count; index++) yield keyRow(index, 0n);
   },
+  /** Two revisions of each key. */
+  *"overwritten-keys"(count: number): Iterable<Row> {
+    for (let index = 0; index < count; index++) yield keyRow(index, 0n);
+    for (let index = 0; index < count; index++) {
+      yield keyRow(count + index, 0n, { key: keyAt(index), createRevision: BigInt(index + 2), version: 2n });
+    }
+  },
   /** Values of 4 kB, written out of key order. */
   *"scattered-values"(count: number): Iterable<Row> {
     for (let index = 0; index < count; index++) {

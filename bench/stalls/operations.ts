@@ -82,6 +82,10 @@ export const operations: Readonly<Record<string, Operation>> = {
   "permission-change": single("permissions", ({ leader }) =>
     leader.call(methods.roleGrantPermission, { name: sharedRole, perm: { key: smallPut.key } }),
   ),
+  compaction: single("overwritten-keys", ({ leader, count }) =>
+    leader.call(methods.compact, { revision: BigInt(2 * count + 1), physical: true }),
+  ),
+  defragmentation: single("keys", ({ leader }) => leader.call(methods.defragment, {})),
   "snapshot-install": {
     dataset: "keys",
     flags: ["--snapshot-count=20", "--snapshot-catchup-entries=5"],
