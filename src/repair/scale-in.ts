@@ -61,19 +61,17 @@ export async function scaleIn(job: ScaleInJob): Promise<void> {
 
 /** @returns the plan, and access through the remaining members only: a removed member stops before it responds. */
 async function prepare(job: ScaleInJob) {
-  const { access, print } = job;
-  const { cluster, plan } = await firstPlan(job);
+  const { cluster, plan, corruptIds } = await firstPlan(job);
   if ("refused" in plan) throw new ScaleInError(plan.refused);
-  const corruptIds = plan.steps.length === 0 ? [] : await findCorruptVoters(access, { verdict: "optional", print });
   const corrupt = plan.remaining.find(({ id }) => corruptIds.includes(id));
   if (corrupt !== undefined) {
     throw new ScaleInError(`the data of ${nameOf(corrupt)} differs from the majority's; repair it first`);
   }
   const endpoints = plan.remaining.flatMap((member) => clientUrlsOf(member, cluster));
-  return { steps: plan.steps, access: { ...access, endpoints } };
+  return { steps: plan.steps, access: { ...job.access, endpoints } };
 }
 
-/** Waits for a paused member or an election as long as a later step would. */
+/** Plans, and compares the voters. Waits for a paused member or an election as long as a later step would. */
 async function firstPlan({ access, replicas, print }: ScaleInJob) {
   const { clock } = access;
   const deadlineMs = clock.monotonic() + stalledMsMax;
@@ -82,7 +80,9 @@ async function firstPlan({ access, replicas, print }: ScaleInJob) {
       const cluster = await inspectCluster(access);
       const plan = planScaleIn(cluster, replicas);
       if ("refused" in plan && plan.isTransient === true) throw new ScaleInError(plan.refused);
-      return { cluster, plan };
+      const hasSteps = "steps" in plan && plan.steps.length > 0;
+      const corruptIds = hasSteps ? await findCorruptVoters(access, { verdict: "optional", print }) : [];
+      return { cluster, plan, corruptIds };
     } catch (error) {
       if (!isTransient(error) || clock.monotonic() >= deadlineMs) throw error;
       if (attempt === 1) print(`Retrying for up to ${stalledMsMax / 1000}s: ${messageOf(error)}`);
@@ -116,10 +116,10 @@ async function performNextStep({ access, replicas, print }: ScaleInJob): Promise
 /** The first plan was feasible, so a later one may be refused only because a member missed one poll. */
 function isTransient(error: unknown): boolean {
   if (error instanceof ScaleInError) return true;
-  // `connect` wraps the error of its Authenticate call.
+  // `connect` and the comparison wrap the errors of their calls.
   if (!(error instanceof ClientError)) return error instanceof Error && isTransient(error.cause);
   if (error.code === Code.Unavailable || error.code === Code.DeadlineExceeded) return true;
-  return [reasons.unhealthy, reasons.notLeader, reasons.memberNotFound].some(
+  return [reasons.unhealthy, reasons.notLeader, reasons.memberNotFound, reasons.timeoutLeaderTransfer].some(
     ({ message }) => message === error.description,
   );
 }

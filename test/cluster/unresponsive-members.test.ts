@@ -59,11 +59,15 @@ test("replace keeps a member that returns just before its removal", async () => 
   expect(voters()).toBe(3);
 });
 
-async function scaleInDuringPause(paused: readonly string[], pauseMs: number): Promise<void> {
+async function startStatefulSet(): Promise<ClusterAccess> {
   fleet = VirtualFleet.plan(3);
   const cluster = `--initial-cluster=${names.map((name, at) => `etcd-${at}=${fleet.machine(name).peerUrl}`).join()}`;
   await fleet.run(Promise.all(names.map((name, at) => fleet.restart(name, [`--name=etcd-${at}`, cluster]))));
-  const access = fleet.access("m1");
+  return fleet.access("m1");
+}
+
+async function scaleInDuringPause(paused: readonly string[], pauseMs: number): Promise<void> {
+  const access = await startStatefulSet();
   for (const clock of paused.map(clockOf)) {
     clock.pause();
     access.clock.setTimer(() => clock.resume(), pauseMs);
@@ -80,4 +84,36 @@ test.each(["m1", "m2", "m2,m3"])("scale-in outlasts a pause of %s during its fir
 test("scale-in changes nothing if a remaining member stays down", async () => {
   await expect(scaleInDuringPause(["m2"], 60_000)).rejects.toThrow("etcd-1 does not respond");
   expect(voters()).toBe(3);
+});
+
+test.each([
+  { method: "MemberList", nth: 2, pauseMs: 12_000, timeoutMs: 2_000, error: "deadline exceeded" },
+  { method: "Health", nth: 1, pauseMs: 3_000, timeoutMs: 2_000, error: "deadline exceeded" },
+  { method: "MoveLeader", nth: 1, pauseMs: 12_000, timeoutMs: 10_000, error: "leader transfer took too long" },
+])("scale-in outlasts a pause at $method request $nth", async ({ method, nth, pauseMs, timeoutMs, error }) => {
+  const direct = await startStatefulSet();
+  await fleet.advance(6_000);
+  const members = names.map((name) => fleet.machine(name).running!.member);
+  await fleet.run(members.find(({ memberId, raft }) => memberId === raft.leaderId)!.moveLeader(members[2].memberId));
+  const errors: string[] = [];
+  let count = 0;
+  const connect: ClusterAccess["connect"] = async (urls) => {
+    const client = await direct.connect(urls);
+    const call = client.call.bind(client);
+    client.call = (called, fields, options) => {
+      if (called.path.endsWith(`/${method}`) && ++count === nth) {
+        clockOf("m1").pause();
+        direct.clock.setTimer(() => clockOf("m1").resume(), pauseMs);
+      }
+      const response = call(called, fields, options);
+      response.catch((cause: unknown) => errors.push(String(cause)));
+      return response;
+    };
+    return client;
+  };
+  const access = { ...direct, connect, timeoutMs };
+  const onPlan = () => Promise.resolve();
+  await fleet.run(scaleIn({ access, replicas: 2, isDryRun: false, print: () => undefined, onPlan }));
+  expect(errors.join()).toContain(error);
+  expect(voters()).toBe(2);
 });
