@@ -1,6 +1,7 @@
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { parseCommandLine } from "./command-line.ts";
+import { scenarios } from "./scenarios.ts";
 
 const parse = (line: string) => parseCommandLine(line.split(" ").filter(Boolean));
 
@@ -44,4 +45,10 @@ test("each npm script runs the scenario of its name", () => {
   for (const name of ["soak", ...Object.keys(scripts).filter((each) => each.startsWith("bench:"))]) {
     expect(parse(scripts[name].replace("node scripts/bench.mjs", "")).name).toBe(name.replace("bench:", ""));
   }
+});
+
+test("CI runs every scenario, with valid options", () => {
+  const steps = readFileSync(new URL("../.ci/steps", import.meta.url), "utf8").replaceAll(/^\s*#.*/gm, "");
+  const lines = steps.match(/(?<=(?:script |")bench |script (?=soak ))[^"'&]+/g) ?? [];
+  expect(new Set(lines.map((line) => parse(line).name))).toEqual(new Set(Object.keys(scenarios)));
 });

@@ -47,9 +47,10 @@ async function keepAlive(
       else if (dueMs.has(ID)) dueMs.set(ID, performance.now() + (Number(TTL) * 1000) / 3);
     }
   };
-  await Promise.race([end, Promise.all([send(), receive()])]).catch((error: unknown) =>
-    console.error(`a stream failed: ${String(error)}`),
-  );
+  await Promise.race([end, Promise.all([send(), receive()])]).catch((error: unknown) => {
+    console.error(`a stream failed: ${String(error)}`);
+    process.exitCode = 1;
+  });
   dueMs.clear();
   await end;
   return responses;

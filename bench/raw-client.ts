@@ -39,12 +39,7 @@ export class RawClient {
   }
 
   /** @param failed - receives the status of a failed call. Without it, a failure ends this process. */
-  unary(
-    path: string,
-    request: Uint8Array,
-    onResponse: ResponseCallback,
-    failed?: FailureCallback,
-  ): void {
+  unary(path: string, request: Uint8Array, onResponse: ResponseCallback, failed?: FailureCallback): void {
     const stream = new RawStream(this.#client, onResponse);
     stream.failed = failed;
     this.#client.sendRequest(stream, this.#prepared(path), false);

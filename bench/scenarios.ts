@@ -91,7 +91,14 @@ export const scenarios = {
   },
   stalls: {
     summary: "Other clients' delay during large operations, and with a stalled client or disk",
-    options: { only, sizes: withDefault(listOf(count), [100_000, 1_000_000]), seconds: positive, ...servers, json },
+    options: {
+      only,
+      sizes: withDefault(listOf(count), [100_000, 1_000_000]),
+      seconds: positive,
+      strict: flag,
+      ...servers,
+      json,
+    },
   },
   bursts: {
     summary: "Failed calls, memory and CPU time of seeded loads under a memory limit; needs Go",

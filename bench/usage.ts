@@ -40,10 +40,7 @@ export function diskReadBytesOf(pid: number): number {
 }
 
 /** @returns the result of `work`, and how many bytes the process's resident memory rose meanwhile. */
-export async function withMemoryGrowth<Result>(
-  pid: number,
-  work: () => Promise<Result>,
-): Promise<[Result, number]> {
+export async function withMemoryGrowth<Result>(pid: number, work: () => Promise<Result>): Promise<[Result, number]> {
   const before = usageOf(pid).residentBytes;
   let peak = before;
   const sampler = setInterval(() => (peak = Math.max(peak, usageOf(pid).residentBytes)), sampleMs);

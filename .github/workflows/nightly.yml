@@ -36,6 +36,7 @@ jobs:
           - installation-full node-24 node-newest
           - s3-full control-plane-full helm-full console
           - fuzz-full torture-full faults
+          - benchmarks
           - soak
           - audit
     steps:

@@ -3,14 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { WatchRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { RawClient } from "../raw-client.ts";
 import * as requests from "../requests.ts";
-import {
-  connectionsMax,
-  keyBytes,
-  keyCount,
-  type LoadJob,
-  type LoadResult,
-  valueBytes,
-} from "./loads.ts";
+import { connectionsMax, keyBytes, keyCount, type LoadJob, type LoadResult, valueBytes } from "./loads.ts";
 
 type Request = (client: number) => Promise<void>;
 

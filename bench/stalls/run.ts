@@ -20,8 +20,11 @@ export async function stalls(options: OptionsOf<"stalls">): Promise<object[]> {
   mkdirSync(folder, { recursive: true });
   const common = { contenders: contendersOf(options), root, folder };
   const [large, stalled] = [operations, triggers].map((table) => names.filter((name) => name in table));
-  return [
+  const rows = [
     ...(large.length > 0 ? await compareStalls({ ...common, only: large, sizes, seconds: seconds ?? 20 }) : []),
     ...(stalled.length > 0 ? await compareTriggers({ ...common, only: stalled, seconds: seconds ?? 6 }) : []),
   ];
+  const hasFailed = rows.some(({ outcome }) => outcome !== "ok" && !outcome.startsWith("skipped: "));
+  if (options.strict && hasFailed) process.exitCode = 1;
+  return rows;
 }
