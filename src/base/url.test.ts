@@ -20,9 +20,8 @@ test.each(go)("%j is parsed as in Go", (text, ...expected) => {
   expect([url.toString(), url.hostname, url.port]).toEqual(expected);
 });
 
-test("redacted() and origin omit the password, and authority omits the zone", () => {
+test("origin omits the password, and authority omits the zone", () => {
   const url = Url.parse("http://root:s3cret@[fe80::1%25eth0]:2379/v3?a=b");
-  expect(url.redacted()).toBe("http://root:xxxxx@[fe80::1%25eth0]:2379/v3?a=b");
   expect(url.origin).toBe("http://[fe80::1%25eth0]:2379");
   expect(url.authority).toBe("[fe80::1]:2379");
 });

@@ -121,16 +121,7 @@ export class Url implements Parts {
   }
 
   toString(): string {
-    return this.#format(this.user);
-  }
-
-  /** The URL with its password masked, for logs. */
-  redacted(): string {
-    return this.#format(this.user?.password === undefined ? this.user : { name: this.user.name, password: "xxxxx" });
-  }
-
-  #format(user: User | undefined): string {
-    const { scheme, opaque, host, escapedPath, search, hash } = this;
+    const { scheme, opaque, user, host, escapedPath, search, hash } = this;
     let text = scheme === "" ? "" : `${scheme}:`;
     if (opaque === "") {
       const hasHost = host !== "" || user !== undefined;

@@ -76,11 +76,9 @@ interface CallContext extends MeteredCall, CallProgress {
   request?: unknown;
   /**
    * The first value of a request header; `name` is lowercase. Values are byte strings: each character is one byte from
-   * the wire. A `-bin` value is base64, which `metadataBytes` decodes.
+   * the wire. A `-bin` value is base64.
    */
   metadata(name: string): string | undefined;
-  /** The bytes of a `-bin` header, owned; undefined when absent. */
-  metadataBytes(name: string): Uint8Array | undefined;
   /** Ends the call with an error status. `message` may be any text; it is percent-encoded on the wire. */
   fail(code: number, message: string): void;
   /** The holder that the server's `ClientBudget` charges for this call. Evicting it ends the call. */

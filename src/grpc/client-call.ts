@@ -66,10 +66,6 @@ export class ClientCall extends Http2Stream implements MessageSink {
     this.#reader = new MessageReader(options.maxReceiveBytes);
   }
 
-  get isEnded(): boolean {
-    return this.#ended;
-  }
-
   /** A message has arrived in part. */
   get isReceiving(): boolean {
     return this.#reader.partialBytes > 0;

@@ -125,11 +125,6 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Receiv
     return undefined;
   }
 
-  metadataBytes(name: string): Uint8Array | undefined {
-    const text = this.metadata(name);
-    return text === undefined ? undefined : new Uint8Array(Buffer.from(text, "base64"));
-  }
-
   fail(code: number, message: string): void {
     if (this.isSettled) return;
     this.#markSettled(code, message);

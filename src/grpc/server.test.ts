@@ -198,17 +198,17 @@ test("a client that cancels or disconnects cancels the handler once", async () =
   expect(clock.pendingTimers).toBe(0);
 });
 
-test("metadata is visible to the handler, binary values decoded", async () => {
+test("metadata is visible to the handler, binary values as base64", async () => {
   const { clock, server, connect } = setup();
   server.unary("/t.S/Meta", (call) => {
-    call.respond(bytes(`${call.metadata("token")} ${call.metadata("none")} ${text(call.metadataBytes("x-bin")!)}`));
+    call.respond(bytes(`${call.metadata("token")} ${call.metadata("none")} ${call.metadata("x-bin")}`));
   });
   const client = connect();
   const response = await outcome(
     clock,
     client.unary("/t.S/Meta", bytes(""), { metadata: { token: "abc.1", "x-bin": "aGk" } }),
   );
-  expect(text(response)).toBe("abc.1 undefined hi");
+  expect(text(response)).toBe("abc.1 undefined aGk");
 });
 
 test("a bidirectional stream carries messages both ways and ends with OK", async () => {

@@ -50,10 +50,6 @@ export class HttpConnections {
     this.#headerTimeoutMs = headerTimeoutMs;
   }
 
-  get count(): number {
-    return this.#states.size;
-  }
-
   /** Tracks a socket whose first bytes have arrived, or whose request is being parsed again after a declined upgrade. */
   add(socket: CountingSocket, slot: ConnectionSlot | undefined): void {
     const awaitingSinceMs = this.#clock.monotonic();

@@ -7,7 +7,6 @@
  */
 import { emptyBytes } from "../base/bytes.ts";
 import type { Clock, Timer } from "../platform/clock.ts";
-import type { Address } from "../platform/address.ts";
 import type { Connection } from "../platform/network.ts";
 import { connectionTimeoutMs, headBytesMax, headTimeoutMs, lingerBytesMax, lingerMs } from "./limits.ts";
 import { BodyReader, requestFraming } from "./body.ts";
@@ -232,10 +231,6 @@ export class Exchange {
   /** The body has arrived. */
   get isComplete(): boolean {
     return this.#reader.done;
-  }
-
-  get remote(): Address {
-    return this.#connection.remote;
   }
 
   /** @param name - lowercase. */

@@ -63,7 +63,6 @@ const streamNames = { append: "stream MsgApp v2", message: "stream Message" } as
 
 export class Peer {
   readonly status: PeerStatus;
-  isPaused = false;
   /** See {@link PeerTransport.upstreamVersion}. */
   upstreamVersion: Version | undefined = undefined;
   /** The peer URLs advertised with the latest stream. Empty once a stream from the peer ends, because the process may be gone. */
@@ -151,7 +150,6 @@ export class Peer {
 
   /** Queues a message. Stream messages are written by {@link flush}. */
   send(message: Message): void {
-    if (this.isPaused) return;
     const writer = this.#writerFor(message);
     if (writer === undefined ? this.#pipeline.push(message) : writer.push(message)) return;
     const { peerId, handlers, counters } = this.#parts;
@@ -179,11 +177,6 @@ export class Peer {
     this.#picker.update(urls);
     this.#prober.stop();
     this.#prober = new Prober({ ...this.#parts, urls });
-  }
-
-  pause(isPaused: boolean): void {
-    this.isPaused = isPaused;
-    for (const reader of this.#readers) reader.isPaused = isPaused;
   }
 
   stop(): void {

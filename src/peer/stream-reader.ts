@@ -56,8 +56,6 @@ export interface StreamReaderParts {
 }
 
 export class StreamReader {
-  /** For tests: drops received messages to simulate a partition. */
-  isPaused = false;
   /** Why the last dial failed; undefined if it succeeded. */
   dialError: string | undefined;
   readonly #parts: StreamReaderParts;
@@ -158,7 +156,7 @@ export class StreamReader {
 
   readonly #deliver = (message: Message): void => {
     this.#drip.reset(this.#receivedMs);
-    if (this.isPaused || this.#isStopped || isLinkHeartbeat(message)) return;
+    if (this.#isStopped || isLinkHeartbeat(message)) return;
     this.#parts.receive(message);
   };
 

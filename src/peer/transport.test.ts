@@ -283,19 +283,6 @@ test("an unknown member that dials is added as a remote and receives responses",
   expect(a.received.map(({ type }) => type)).toEqual([MessageType.AppResp]);
 });
 
-test("a paused peer neither sends nor receives until it is resumed", async () => {
-  const [a, b] = await pair();
-  a.transport.pausePeer(idB);
-  a.transport.send([message(MessageType.Heartbeat, idA, idB)]);
-  b.transport.send([message(MessageType.HeartbeatResp, idB, idA)]);
-  await clock.settle();
-  expect([a.received.length, b.received.length]).toEqual([0, 0]);
-  a.transport.resumePeer(idB);
-  a.transport.send([message(MessageType.Heartbeat, idA, idB)]);
-  await clock.settle();
-  expect(b.received.length).toBe(1);
-});
-
 test("a message that the member does not accept is dropped and counted; a dropped proposal is not logged as overload", async () => {
   const [a, b] = await pair();
   b.accepts = false;

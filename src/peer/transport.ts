@@ -182,15 +182,6 @@ export class PeerTransport {
     return count;
   }
 
-  /** For tests: drops messages to the peer, and those received on its streams. */
-  pausePeer(peerId: bigint): void {
-    this.#peers.get(peerId)?.pause(true);
-  }
-
-  resumePeer(peerId: bigint): void {
-    this.#peers.get(peerId)?.pause(false);
-  }
-
   // --------------------------------------------------------------------------------------------------------- sending
 
   /**
@@ -230,7 +221,7 @@ export class PeerTransport {
   sendSnapshot(message: Message, image: SnapshotImage): void {
     assert(message.type === MessageType.Snap, "the message that precedes a database is a snapshot");
     const peer = this.#peers.get(message.to);
-    if (peer === undefined || peer.isPaused) {
+    if (peer === undefined) {
       image.close(false);
       this.#handlers.reportSnapshot(message.to, false);
     } else {

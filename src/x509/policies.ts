@@ -13,7 +13,6 @@ import type { Certificate } from "./certificate.ts";
 const anyPolicy = "551d2000";
 
 interface Node {
-  readonly policy: string;
   /** expected_policy_set: the policies that satisfy this policy in the next certificate. */
   expected: readonly string[];
   readonly parents: readonly Node[];
@@ -40,7 +39,7 @@ export function hasValidPolicies(chain: readonly Certificate[]): boolean {
   if (!needsValidation) return true;
   const unlimited = path.length + 1;
   const counters: Counters = { explicitPolicy: unlimited, policyMapping: unlimited, anyPolicy: unlimited };
-  let levels: Level[] | undefined = [new Map([[anyPolicy, { policy: anyPolicy, expected: [anyPolicy], parents: [] }]])];
+  let levels: Level[] | undefined = [new Map([[anyPolicy, { expected: [anyPolicy], parents: [] }]])];
   for (const [index, certificate] of path.entries()) {
     const isLast = index === path.length - 1;
     const isSelfIssued = equalBytes(certificate.rawIssuer, certificate.rawSubject);
@@ -62,7 +61,7 @@ export function hasValidPolicies(chain: readonly Certificate[]): boolean {
 function levelBelow(above: Level, { policies }: Certificate, allowsAnyPolicy: boolean): Level {
   const level: Level = new Map();
   const add = (policy: string, parents: readonly Node[]): void => {
-    if (parents.length > 0) level.set(policy, { policy, expected: [policy], parents });
+    if (parents.length > 0) level.set(policy, { expected: [policy], parents });
   };
   for (const policy of policies) {
     if (policy === anyPolicy) continue;
@@ -103,7 +102,7 @@ function applyMappings(levels: readonly Level[], { policyMappings }: Certificate
     const expected = policyMappings.filter((mapping) => mapping.issuer === issuer).map(({ subject }) => subject);
     const [node, any] = [level.get(issuer), level.get(anyPolicy)];
     if (node !== undefined) node.expected = expected;
-    else if (any !== undefined) level.set(issuer, { policy: issuer, expected, parents: [...any.parents] });
+    else if (any !== undefined) level.set(issuer, { expected, parents: [...any.parents] });
   }
   return true;
 }

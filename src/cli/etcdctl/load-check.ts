@@ -10,7 +10,6 @@ import type { Clock } from "../../platform/clock.ts";
 import { sleep } from "../../platform/sleep.ts";
 
 export interface LoadStats {
-  readonly requests: number;
   readonly perSecond: number;
   readonly slowestSeconds: number;
   /** Standard deviation of the successful requests' latency. */
@@ -74,7 +73,6 @@ function summarize(seconds: readonly number[], errors: ReadonlyMap<string, numbe
   const average = requests === 0 ? 0 : seconds.reduce((sum, each) => sum + each, 0) / requests;
   const squares = seconds.reduce((sum, each) => sum + (each - average) ** 2, 0);
   return {
-    requests,
     perSecond: requests / totalSeconds,
     slowestSeconds: seconds.reduce((slowest, each) => Math.max(slowest, each), 0),
     deviationSeconds: requests === 0 ? 0 : Math.sqrt(squares / requests),

@@ -61,11 +61,6 @@ export class FlagSet {
     return this.#arguments;
   }
 
-  /** The declared flags, sorted by name. */
-  specs(): FlagSpec[] {
-    return [...this.#specs.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
-  }
-
   /** True when the flag was given (or set from the environment). */
   changed(name: string): boolean {
     return this.#changed.has(name);

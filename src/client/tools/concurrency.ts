@@ -28,7 +28,6 @@ export class Session {
   readonly leaseId: bigint;
   /** Resolves when the lease is lost. */
   readonly expired: Promise<void>;
-  readonly #keeper: LeaseKeeper;
 
   /** @param ttlSeconds - how long a crashed process keeps its locks. */
   static async open(client: Client, ttlSeconds: number): Promise<Session> {
@@ -43,11 +42,7 @@ export class Session {
     this.expired = new Promise((resolve) => {
       ended = resolve;
     });
-    this.#keeper = LeaseKeeper.start(client, leaseId, { response: () => undefined, ended: () => ended() });
-  }
-
-  stop(): void {
-    this.#keeper.stop();
+    LeaseKeeper.start(client, leaseId, { response: () => undefined, ended: () => ended() });
   }
 }
 

@@ -23,10 +23,6 @@ export class PendingConnections {
   readonly #pending = new Map<Connection, Uint8Array>();
   #heldBytes = 0;
 
-  get count(): number {
-    return this.#pending.size;
-  }
-
   /**
    * @param firstBytes - ownership passes to this object.
    * @param canServeNow - whether the connection's first request can be served already; if so, `accept` gets the

@@ -14,7 +14,6 @@ export interface MemoryLimit {
 }
 
 export const memoryLimitFlag: ValueKind<string> = {
-  placeholder: "''",
   isBoolean: false,
   fileType: "string",
   parse(text) {

@@ -6,8 +6,6 @@ import { parseDuration } from "../../base/duration.ts";
 import { checkUrls } from "../../membership/peer-urls.ts";
 
 export interface ValueKind<T> {
-  /** Shown in place of the value in the help; empty for a boolean flag. */
-  readonly placeholder: string;
   /** A boolean flag needs no value: `--pre-vote` is `--pre-vote=true`. */
   readonly isBoolean: boolean;
   /** The type of this value in a configuration file. */
@@ -30,10 +28,9 @@ export type FileType =
 
 const parseError = new Error("parse error");
 
-export const text: ValueKind<string> = { placeholder: "''", isBoolean: false, fileType: "string", parse: (t) => t };
+export const text: ValueKind<string> = { isBoolean: false, fileType: "string", parse: (t) => t };
 
 export const bool: ValueKind<boolean> = {
-  placeholder: "",
   isBoolean: true,
   fileType: "bool",
   parse(value) {
@@ -49,7 +46,6 @@ export const bool: ValueKind<boolean> = {
  */
 function integer(fileType: FileType, min: bigint, max: bigint): ValueKind<number> {
   return {
-    placeholder: "'0'",
     isBoolean: false,
     fileType,
     parse(value) {
@@ -74,7 +70,6 @@ export const int64 = integer("int64", -(2n ** 63n), 2n ** 63n - 1n);
 
 /** Milliseconds, with fraction. */
 export const duration: ValueKind<number> = {
-  placeholder: "'0s'",
   isBoolean: false,
   fileType: "time.Duration",
   parse(value) {
@@ -88,7 +83,6 @@ export const duration: ValueKind<number> = {
 
 /** A comma-separated list, in the order given. */
 export const strings: ValueKind<readonly string[]> = {
-  placeholder: "''",
   isBoolean: false,
   fileType: "[]string",
   parse: (value) => (value === "" ? [] : value.split(",")),
@@ -109,7 +103,6 @@ export const outputs: ValueKind<readonly string[]> = {
 /** One of a fixed set of strings. */
 export function oneOf<const T extends string>(...valid: readonly T[]): ValueKind<T> {
   return {
-    placeholder: `'${valid[0] ?? ""}'`,
     isBoolean: false,
     fileType: "string",
     parse(value) {
@@ -136,7 +129,6 @@ export function quotingRejected<T>(kind: ValueKind<T>): ValueKind<T> {
 
 /** Comma-separated URLs, deduplicated and sorted. An empty string is an empty list. */
 export const urls: ValueKind<readonly string[]> = {
-  placeholder: "''",
   isBoolean: false,
   fileType: "string",
   parse: (value) => (value === "" ? [] : parseUrls(value.split(","))),

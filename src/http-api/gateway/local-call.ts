@@ -3,7 +3,6 @@
  * settles exactly once and is counted in the same metrics.
  */
 import { assert } from "../../base/assert.ts";
-import { copyBytes } from "../../base/bytes.ts";
 import type {
   CallObserver,
   CallOrigin,
@@ -109,11 +108,6 @@ abstract class LocalCall implements HandledCall {
 
   metadata(name: string): string | undefined {
     return this.context.metadata.get(name);
-  }
-
-  metadataBytes(name: string): Uint8Array | undefined {
-    const text = this.metadata(name);
-    return text === undefined ? undefined : copyBytes(Buffer.from(text, "base64"));
   }
 
   fail(code: number, message: string): void {

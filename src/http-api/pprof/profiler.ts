@@ -104,10 +104,6 @@ export class Profiler {
     return encoder.finish();
   }
 
-  stop(): void {
-    this.#session.disconnect();
-  }
-
   #sampleHeap(): void {
     this.#session.post("HeapProfiler.startSampling", { samplingInterval: heapSampleBytes });
   }

@@ -49,10 +49,6 @@ export class VirtualClock implements ProcessClock {
     return this.#isStopped;
   }
 
-  get isPaused(): boolean {
-    return this.#isPaused;
-  }
-
   /** The clock's speed: 1.01 gains one second per hundred. Existing timers keep their deadlines. */
   get rate(): number {
     return this.#rate;

@@ -50,11 +50,6 @@ export class TcpGateway {
     this.#remotes = new Remotes(options.remotes, options.platform.random);
   }
 
-  /** The listen address; undefined before {@link start}. */
-  get address(): Address | undefined {
-    return this.#listener?.address;
-  }
-
   /** Resolves when the gateway is listening. @throws {NetworkError} if the port cannot be bound. */
   async start(): Promise<void> {
     const { platform, listen, limiter } = this.#options;

@@ -17,8 +17,6 @@ const ageMsMax = 5000;
 
 interface Entry extends KeyRange {
   readonly id: string;
-  /** The requested revision; 0 for the latest. */
-  readonly revision: bigint;
   readonly response: Uint8Array;
   /** The store revision in the response header. */
   readonly headerRevision: bigint;
@@ -28,6 +26,7 @@ interface Entry extends KeyRange {
 /** A range request that was sent to a member. */
 export interface PendingRead extends KeyRange {
   readonly id: string;
+  /** The requested revision; 0 for the latest. */
   readonly revision: bigint;
   /** A write has overlapped the range since the read was sent. */
   isOutdated: boolean;
@@ -101,7 +100,7 @@ export class RangeCache {
     const { id, key, rangeEnd, revision } = read;
     const previous = this.#entries.get(id);
     if (previous !== undefined) this.#remove(previous);
-    const entry = { id, key, rangeEnd, revision, response, headerRevision, storedAt: this.#now() };
+    const entry = { id, key, rangeEnd, response, headerRevision, storedAt: this.#now() };
     this.#entries.set(id, entry);
     this.#bytes += response.length;
     // A read at a fixed revision is never invalidated.

@@ -36,11 +36,6 @@ export class ConsistentIndex {
     return this.#index;
   }
 
-  /** Term of the entry at {@link index}; 0 when the database does not store it (before 3.5). */
-  get term(): number {
-    return this.#term;
-  }
-
   /** Advances to the entry that is about to be applied. */
   moveTo(index: number, term: number): void {
     assert(index > this.#index, "the consistent index increases");

@@ -101,10 +101,6 @@ export class Quota {
     return liveBytes + historyBytes < bytesMax;
   }
 
-  get remainingBytes(): number {
-    return this.limitBytes - this.#backend.size;
-  }
-
   /** Logs etcd's startup message about the quota. */
   logTo(log: Logger, configuredBytes: number): void {
     const fields = { "quota-name": "v3-applier", "quota-size-bytes": configuredBytes };

@@ -261,9 +261,6 @@ export interface Member {
   /** A positive ID for a new lease. Another member may choose the same ID, which makes the later grant fail. */
   nextLeaseId(): bigint;
 
-  /** Deadline of internal requests: 5 s + 2 election timeouts. */
-  readonly requestTimeoutMs: number;
-
   /**
    * Renews a lease synchronously if this member holds a valid leader lease.
    *

@@ -11,7 +11,7 @@ import { checkDatabase } from "../bbolt/check.ts";
 import { BoltDb } from "../bbolt/db.ts";
 import { Backend } from "./backend.ts";
 import { allBuckets, buckets } from "./bucket.ts";
-import { readConfState, readConsistentIndex, readTerm } from "./schema.ts";
+import { metaKeys, readConsistentIndex, readTerm } from "./schema.ts";
 
 interface DatabaseFacts {
   readonly page_size: number;
@@ -96,7 +96,7 @@ test.each(dataDirs)("data dir %s: every bucket holds what etcd wrote, and accept
   const backend = await Backend.open(disk, clock, log, path, { readOnly: true });
   expect(String(readConsistentIndex(backend))).toBe(facts.meta?.consistent_index ?? "0");
   expect(String(readTerm(backend))).toBe(facts.meta?.term ?? "0");
-  expect(readConfState(backend) !== undefined).toBe(facts.meta?.confState !== undefined);
+  expect(backend.get(buckets.meta, metaKeys.confState) !== undefined).toBe(facts.meta?.confState !== undefined);
   for (const bucket of allBuckets) {
     if (bucket === buckets.key) continue;
     let keys = 0;

@@ -55,12 +55,6 @@ export interface StoredConfState {
   readonly autoLeave: boolean;
 }
 
-/** @throws {CorruptionError} when the row is not in etcd's format. */
-export function readConfState(reader: PairReader): StoredConfState | undefined {
-  const value = reader.get(buckets.meta, metaKeys.confState);
-  return value === undefined ? undefined : parseConfState(Buffer.from(value).toString("utf8"));
-}
-
 export function writeConfState(writer: BackendWriter, state: StoredConfState): void {
   writer.put(buckets.meta, metaKeys.confState, text(formatConfState(state)));
 }
@@ -77,37 +71,6 @@ export function formatConfState(state: StoredConfState): string {
   list("learners_next", state.learnersNext);
   parts.push(`"auto_leave":${state.autoLeave}`);
   return `{${parts.join(",")}}`;
-}
-
-/** IDs exceed what `JSON.parse` can represent exactly, so every run of digits is quoted first. */
-export function parseConfState(json: string): StoredConfState {
-  const corrupt = (cause?: unknown): CorruptionError =>
-    new CorruptionError({ path: "meta/confState" }, `not a configuration state: ${json.slice(0, 200)}`, undefined, {
-      cause,
-    });
-  let parsed: unknown;
-  try {
-    parsed = JSON.parse(json.replace(/(?<=[[,:\s])\d+(?=\s*[,\]}])/g, '"$&"'));
-  } catch (cause) {
-    throw corrupt(cause);
-  }
-  if (typeof parsed !== "object" || parsed === null) throw corrupt();
-  const fields = new Map<string, unknown>(Object.entries(parsed));
-  const ids = (name: string): bigint[] => {
-    const value = fields.get(name) ?? [];
-    if (!Array.isArray(value)) throw corrupt();
-    return value.map((id: unknown) => {
-      if (typeof id !== "string" || !/^\d+$/.test(id)) throw corrupt();
-      return BigInt(id);
-    });
-  };
-  return {
-    voters: ids("voters"),
-    learners: ids("learners"),
-    votersOutgoing: ids("voters_outgoing"),
-    learnersNext: ids("learners_next"),
-    autoLeave: fields.get("auto_leave") === true,
-  };
 }
 
 /** Text such as `3.6.0`; undefined before 3.6. */

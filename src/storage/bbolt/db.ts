@@ -43,8 +43,6 @@ export interface BoltOptions {
   readonly pageSize?: number;
   /** bbolt's mmap size, which determines how the file grows; etcd sets 10 GiB. Default 0. */
   readonly initialMmapSize?: number;
-  /** Permissions of a new file. Default 0o600. */
-  readonly permissions?: number;
 }
 
 const pageCacheBytesDefault = 64 << 20;
@@ -118,7 +116,7 @@ export class BoltDb {
   /** Like {@link open}, in steps. */
   static *openInSteps(disk: Disk, path: string, options: BoltOptions): Steps<BoltDb> {
     const readOnly = options.readOnly === true;
-    const file = disk.open(path, readOnly ? "read" : "create", options.permissions ?? 0o600);
+    const file = disk.open(path, readOnly ? "read" : "create", 0o600);
     try {
       if (!readOnly && isBlank(file, options.pageSize)) {
         file.writeSync(encodeNewFile(options.pageSize ?? defaultPageSize), 0);
@@ -133,7 +131,7 @@ export class BoltDb {
 
   /** Creates an empty database without blocking. Nothing is durable until {@link startSyncing}. @throws {DiskError} */
   static async createUnsynced(disk: Disk, path: string, options: BoltOptions, pace: Pace): Promise<BoltDb> {
-    const file = await disk.openAsync(path, "createNew", options.permissions ?? 0o600);
+    const file = await disk.openAsync(path, "createNew", 0o600);
     const bytes = encodeNewFile(options.pageSize ?? defaultPageSize);
     try {
       await file.write(bytes, 0);
