@@ -1,5 +1,5 @@
 /** Decides which requests are recorded. The first rule that matches applies; without one, {@link defaultClasses} do. */
-import { compareBytes, prefixEnd } from "../base/bytes.ts";
+import { compareBytes, isOpenEnded, prefixEnd } from "../base/bytes.ts";
 
 export const auditClasses = ["admin", "auth", "denied", "snapshot", "write", "read", "watch", "status"] as const;
 export type AuditClass = (typeof auditClasses)[number];
@@ -82,8 +82,4 @@ function isWithin({ key, rangeEnd }: KeyRange, { start, end }: KeyPrefix): boole
   if (compareBytes(key, start) < 0 || compareBytes(key, end) >= 0) return false;
   if (rangeEnd === undefined || rangeEnd.length === 0) return true;
   return !isOpenEnded(rangeEnd) && compareBytes(rangeEnd, end) <= 0;
-}
-
-function isOpenEnded(rangeEnd: Uint8Array): boolean {
-  return rangeEnd.length === 1 && rangeEnd[0] === 0;
 }

@@ -8,7 +8,7 @@
  * server/auth/range_perm_cache.go, whose interval tree gives the same results for every range that is not inverted.
  */
 import { assert } from "../base/assert.ts";
-import { compareBytes } from "../base/bytes.ts";
+import { compareBytes, isOpenEnded } from "../base/bytes.ts";
 import { goSortInSteps } from "../base/go-sort.ts";
 import type { Steps, WorkMeter } from "../base/steps.ts";
 
@@ -25,18 +25,13 @@ export interface KeyInterval {
 export function keyInterval(key: Uint8Array, rangeEnd: Uint8Array): KeyInterval | undefined {
   if (key.length === 0) return undefined;
   if (rangeEnd.length === 0) return { start: key, end: successor(key) };
-  if (isOpenEnd(rangeEnd)) return { start: key, end: undefined };
+  if (isOpenEnded(rangeEnd)) return { start: key, end: undefined };
   return compareBytes(key, rangeEnd) < 0 ? { start: key, end: rangeEnd } : undefined;
-}
-
-/** Whether a range end means the end of the keyspace. */
-export function isOpenEnd(rangeEnd: Uint8Array): boolean {
-  return rangeEnd.length === 1 && rangeEnd[0] === 0;
 }
 
 /** Whether a range ends before its key. */
 export function isInverted(key: Uint8Array, rangeEnd: Uint8Array): boolean {
-  return rangeEnd.length > 0 && !isOpenEnd(rangeEnd) && compareBytes(rangeEnd, key) < 0;
+  return rangeEnd.length > 0 && !isOpenEnded(rangeEnd) && compareBytes(rangeEnd, key) < 0;
 }
 
 /** The key immediately after `key`. */
@@ -64,7 +59,7 @@ export class KeyIntervals {
   /** Whether all keys of a range are permitted. A range whose end equals its key is permitted if that key is. */
   hasRange(key: Uint8Array, rangeEnd: Uint8Array): boolean {
     assert(rangeEnd.length > 0 && !isInverted(key, rangeEnd), "a range has an end that is not before its key");
-    const isOpen = isOpenEnd(rangeEnd);
+    const isOpen = isOpenEnded(rangeEnd);
     for (let run = this.#runContaining(key); run !== undefined; run = this.#runContaining(run.end)) {
       if (run.end === undefined || (!isOpen && compareBytes(rangeEnd, run.end) <= 0)) return true;
     }

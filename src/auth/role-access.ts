@@ -1,12 +1,11 @@
 /** The keys that each role may read and write. Users share these sets, so a permission change rebuilds only one role. */
-import { copyBytes, emptyBytes } from "../base/bytes.ts";
+import { copyBytes, emptyBytes, isOpenEnded } from "../base/bytes.ts";
 import { runToCompletion, type Steps, WorkMeter } from "../base/steps.ts";
 import { buckets } from "../storage/backend/bucket.ts";
 import { type Permission, Permission_Type as PermissionType } from "../wire/gen/authpb/auth.ts";
 import { type AuthReader, readNames, readRole } from "./auth-rows.ts";
 import {
   isInverted,
-  isOpenEnd,
   keyInterval,
   type KeyInterval,
   KeyIntervals,
@@ -76,7 +75,7 @@ function* grantedFor(type: PermissionType, permissions: readonly Permission[], m
     const interval = keyInterval(start, rangeEnd);
     if (interval !== undefined) intervals.push(interval);
     const end = interval?.end ?? (rangeEnd.length === 0 ? successor(start) : rangeEnd);
-    bounds.push({ start, end: isOpenEnd(rangeEnd) ? emptyBytes : end });
+    bounds.push({ start, end: isOpenEnded(rangeEnd) ? emptyBytes : end });
   }
   return { runs: yield* mergeIntervals(intervals, meter), bounds };
 }

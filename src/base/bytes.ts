@@ -60,6 +60,16 @@ export function asBuffer(view: Uint8Array): Buffer {
   return Buffer.from(view.buffer, view.byteOffset, view.byteLength);
 }
 
+/** Converts bytes to a string losslessly, one character per byte. */
+export function latin1Of(bytes: Uint8Array): string {
+  return asBuffer(bytes).toString("latin1");
+}
+
+/** Whether a range end means the end of the keyspace. */
+export function isOpenEnded(rangeEnd: Uint8Array): boolean {
+  return rangeEnd.length === 1 && rangeEnd[0] === 0;
+}
+
 /** The smallest key greater than every key that starts with `prefix`; `[0]` (etcd's "to the end") when there is none. */
 export function prefixEnd(prefix: Uint8Array): Uint8Array {
   for (let index = prefix.length - 1; index >= 0; index--) {

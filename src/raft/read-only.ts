@@ -3,7 +3,7 @@
  * confirms that request and all older ones. Mirrors etcd-io/raft read_only.go.
  */
 import { assert, verify } from "../base/assert.ts";
-import { asBuffer, emptyBytes } from "../base/bytes.ts";
+import { emptyBytes, latin1Of } from "../base/bytes.ts";
 import type { Message } from "../wire/raft/types.ts";
 
 /** Maximum number of pending reads. Further requests are dropped and their senders retry. etcd sends one per member. */
@@ -31,7 +31,7 @@ export class ReadOnly {
 
   /** Adds a request unless its context is already pending. Returns false if the queue is full. */
   add(index: number, request: Message): boolean {
-    const key = keyOf(contextOf(request));
+    const key = latin1Of(contextOf(request));
     if (this.#pending.has(key)) return true;
     if (this.#pending.size >= PENDING_READS_MAX) return false;
     this.#pending.set(key, { request, index, acks: new Map() });
@@ -51,14 +51,14 @@ export class ReadOnly {
    * Records a heartbeat response from `id`. Returns the acknowledgements so far, or `undefined` for an unknown context.
    */
   acknowledge(id: bigint, context: Uint8Array): ReadonlyMap<bigint, boolean> | undefined {
-    const acks = this.#pending.get(keyOf(context))?.acks;
+    const acks = this.#pending.get(latin1Of(context))?.acks;
     acks?.set(id, true);
     return acks;
   }
 
   /** Removes and returns the request with this context and all older ones, oldest first. */
   advance(context: Uint8Array): PendingRead[] {
-    const last = keyOf(context);
+    const last = latin1Of(context);
     if (!this.#pending.has(last)) return [];
     const confirmed: PendingRead[] = [];
     for (const [key, read] of this.#pending) {
@@ -80,8 +80,4 @@ export class ReadOnly {
 /** The context in a `ReadIndex` message. */
 export function contextOf(request: Message): Uint8Array {
   return request.entries[0].data;
-}
-
-function keyOf(context: Uint8Array): string {
-  return asBuffer(context).toString("latin1");
 }

@@ -1,5 +1,5 @@
 /** A set of certificates, indexed for finding issuers. */
-import { equalBytes } from "../base/bytes.ts";
+import { equalBytes, latin1Of } from "../base/bytes.ts";
 import type { Certificate } from "./certificate.ts";
 
 export class CertificatePool {
@@ -8,7 +8,7 @@ export class CertificatePool {
 
   constructor(certificates: readonly Certificate[]) {
     for (const certificate of certificates) {
-      const key = keyOf(certificate.rawSubject);
+      const key = latin1Of(certificate.rawSubject);
       const others = this.#bySubject.get(key);
       if (others === undefined) this.#bySubject.set(key, [certificate]);
       else if (!others.some(({ raw }) => equalBytes(raw, certificate.raw))) others.push(certificate);
@@ -16,7 +16,7 @@ export class CertificatePool {
   }
 
   has({ raw, rawSubject }: Certificate): boolean {
-    return this.#bySubject.get(keyOf(rawSubject))?.some((other) => equalBytes(other.raw, raw)) ?? false;
+    return this.#bySubject.get(latin1Of(rawSubject))?.some((other) => equalBytes(other.raw, raw)) ?? false;
   }
 
   /**
@@ -24,7 +24,7 @@ export class CertificatePool {
    * side has none, then the rest. A key identifier is only a hint.
    */
   issuersOf({ rawIssuer, authorityKeyId }: Certificate): Certificate[] {
-    const candidates = this.#bySubject.get(keyOf(rawIssuer)) ?? [];
+    const candidates = this.#bySubject.get(latin1Of(rawIssuer)) ?? [];
     const rank = ({ subjectKeyId }: Certificate): number => {
       const [subjectId, authorityId] = [subjectKeyId ?? new Uint8Array(), authorityKeyId ?? new Uint8Array()];
       if (equalBytes(subjectId, authorityId)) return 0;
@@ -32,8 +32,4 @@ export class CertificatePool {
     };
     return candidates.toSorted((first, other) => rank(first) - rank(other));
   }
-}
-
-function keyOf(name: Uint8Array): string {
-  return Buffer.from(name.buffer, name.byteOffset, name.byteLength).toString("latin1");
 }

@@ -1,4 +1,5 @@
 /** The listeners of a member and the servers on them: gRPC, client HTTP, metrics and peers. */
+import { addressText } from "../../platform/address.ts";
 import type { GrpcServer } from "../../grpc/server.ts";
 import { openFileLimit } from "../../http-api/metrics/runtime-metrics.ts";
 import type { HttpServer } from "../../http-api/server.ts";
@@ -161,9 +162,4 @@ function warnAboutUnusedTls({ url, side, hasFiles, hasClientCertAuth }: PlainUrl
   if (!hasClientCertAuth) return;
   const flag = side === "peer" ? "--peer-client-cert-auth" : "--client-cert-auth";
   log.warn(`${scheme} while ${flag} is enabled; ignoring client cert auth for this URL`, fields);
-}
-
-function addressText(address: Listeners["addresses"][number]): string {
-  if ("path" in address) return address.path;
-  return address.host.includes(":") ? `[${address.host}]:${address.port}` : `${address.host}:${address.port}`;
 }

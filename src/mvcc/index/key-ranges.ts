@@ -4,6 +4,7 @@
  * A scan resumes by key, so the index may change between its steps, as long as its revision is not compacted. Counting
  * uses the totals of whole chunks where it can (see sorted-slots.ts): every page of a paginated list reports the count.
  */
+import { isOpenEnded } from "../../base/bytes.ts";
 import type { Steps, WorkMeter } from "../../base/steps.ts";
 import type { KeyIndex } from "./key-index.ts";
 import type { OrderPosition } from "./sorted-slots.ts";
@@ -58,8 +59,7 @@ export class KeyRanges {
     const index = this.#index;
     const meter = this.#meter;
     const { chunks } = index.order;
-    const isOpenEnded = rangeEnd.length === 1 && rangeEnd[0] === 0;
-    const to = isOpenEnded ? { chunk: chunks.length, position: 0 } : this.#lowerBound(rangeEnd);
+    const to = isOpenEnded(rangeEnd) ? { chunk: chunks.length, position: 0 } : this.#lowerBound(rangeEnd);
     let { chunk, position } = this.#lowerBound(progress.key);
     for (; chunk <= to.chunk && chunk < chunks.length; chunk++, position = 0) {
       const { slots, length, live, maxMain } = chunks[chunk];

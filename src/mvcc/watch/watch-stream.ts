@@ -1,5 +1,5 @@
 /** The watches of one client stream, and the rules for their IDs. */
-import { compareBytes } from "../../base/bytes.ts";
+import { compareBytes, isOpenEnded } from "../../base/bytes.ts";
 import { ShardedMap } from "../../base/sharded-map.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import type { StoredEvents } from "./stored-events.ts";
@@ -89,8 +89,7 @@ export class WatchStream {
   watch(id: bigint, options: WatchOptions): Watcher {
     const { key, rangeEnd, startRevision } = options;
     if (startRevision < 0) throw new WatchRejectedError(new EtcdError("compacted").message);
-    const isOpenEnded = rangeEnd.length === 1 && rangeEnd[0] === 0;
-    if (rangeEnd.length > 0 && !isOpenEnded && compareBytes(key, rangeEnd) >= 0) {
+    if (rangeEnd.length > 0 && !isOpenEnded(rangeEnd) && compareBytes(key, rangeEnd) >= 0) {
       throw new WatchRejectedError("mvcc: watcher range is empty");
     }
     if (id !== 0n && this.watchers.has(id)) {

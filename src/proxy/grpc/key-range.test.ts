@@ -1,8 +1,8 @@
 /** Compares the key range functions with a reference model that tests every key. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { compareBytes } from "../../base/bytes.ts";
-import { isOpenEnded, isNonEmptyRange, overlap, type KeyRange } from "./key-range.ts";
+import { compareBytes, isOpenEnded } from "../../base/bytes.ts";
+import { isNonEmptyRange, overlap, type KeyRange } from "./key-range.ts";
 
 /** All keys of up to three letters. */
 const letters = ["a", "b", "c"];

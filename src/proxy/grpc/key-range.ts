@@ -2,17 +2,12 @@
  * Key ranges as they appear in requests: a start key, and an end that may be empty (single key) or open (all keys from
  * the start).
  */
-import { compareBytes, equalBytes } from "../../base/bytes.ts";
+import { compareBytes, equalBytes, isOpenEnded } from "../../base/bytes.ts";
 
 export interface KeyRange {
   readonly key: Uint8Array;
   /** Exclusive. Empty: only `key`. A single zero byte: no upper bound. */
   readonly rangeEnd: Uint8Array;
-}
-
-/** Whether a range end means "no upper bound". */
-export function isOpenEnded(end: Uint8Array): boolean {
-  return end.length === 1 && end[0] === 0;
 }
 
 /** False if the range cannot contain any key. */

@@ -4,7 +4,7 @@
  *
  * @see etcd client/v3/namespace
  */
-import { equalBytes, prefixEnd } from "../../base/bytes.ts";
+import { equalBytes, isOpenEnded, prefixEnd } from "../../base/bytes.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import * as rpc from "../../wire/gen/etcdserverpb/rpc.ts";
 import type { MessageFns } from "../../wire/gen/etcdserverpb/rpc.ts";
@@ -12,7 +12,7 @@ import type { Event, KeyValue } from "../../wire/gen/mvccpb/kv.ts";
 import * as election from "../../wire/gen/v3electionpb/v3election.ts";
 import * as lock from "../../wire/gen/v3lockpb/v3lock.ts";
 import type { Rewrite } from "./forward.ts";
-import { isOpenEnded, type KeyRange } from "./key-range.ts";
+import type { KeyRange } from "./key-range.ts";
 
 export class Namespace {
   readonly #prefix: Uint8Array;

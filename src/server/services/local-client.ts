@@ -3,6 +3,7 @@
  * an external client's. Errors keep etcd's text and lose their code: those services return `Unknown`, because in etcd
  * the inner client's error is not mapped.
  */
+import { wholeRange } from "../../mvcc/range.ts";
 import { assert } from "../../base/assert.ts";
 import type { Steps } from "../../base/steps.ts";
 import type { Clock } from "../../platform/clock.ts";
@@ -19,8 +20,6 @@ import { encodeTxnRequest } from "../../wire/hot/txn-request.ts";
 import {
   CompareResult,
   CompareTarget,
-  SortOrder,
-  SortTarget,
   type Compare,
   type KeyValue,
   type RangeRequest,
@@ -199,22 +198,7 @@ export function createRevisionIs(key: Uint8Array, createRevision: number): Compa
 }
 
 export function rangeOf(key: Uint8Array, changes: Partial<RangeRequest> = {}): RangeRequest {
-  return {
-    key,
-    rangeEnd: emptyBytes,
-    limit: 0,
-    revision: 0,
-    sortOrder: SortOrder.None,
-    sortTarget: SortTarget.Key,
-    serializable: false,
-    keysOnly: false,
-    countOnly: false,
-    minModRevision: 0,
-    maxModRevision: 0,
-    minCreateRevision: 0,
-    maxCreateRevision: 0,
-    ...changes,
-  };
+  return { ...wholeRange({ key, rangeEnd: emptyBytes }), ...changes };
 }
 
 export function get(range: RangeRequest): RequestOp {

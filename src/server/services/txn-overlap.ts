@@ -8,8 +8,7 @@
  * etcd overlooks a delete to the end of the key space. A later put that keeps the value or lease of a key that it deleted then
  * crashes every upstream member, at every start. Such a put is rejected here too.
  */
-import { isOpenEnd } from "../../auth/key-intervals.ts";
-import { compareBytes } from "../../base/bytes.ts";
+import { compareBytes, isOpenEnded } from "../../base/bytes.ts";
 import { goSortInSteps } from "../../base/go-sort.ts";
 import type { Steps, WorkMeter } from "../../base/steps.ts";
 import { EtcdError } from "../../wire/errors.ts";
@@ -41,7 +40,7 @@ function* checkOpenDeletes(
 ): Steps<Uint8Array | undefined> {
   let from = deletedFrom;
   for (const op of ops) {
-    if (op.kind === "deleteRange" && isOpenEnd(op.deleteRange.rangeEnd)) {
+    if (op.kind === "deleteRange" && isOpenEnded(op.deleteRange.rangeEnd)) {
       from = lower(from, op.deleteRange.key);
     } else if (op.kind === "put" && (op.put.ignoreValue || op.put.ignoreLease)) {
       if (from !== undefined && compareBytes(from, op.put.key) <= 0) throw new EtcdError("duplicateKey");

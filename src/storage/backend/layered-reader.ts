@@ -2,6 +2,7 @@
  * Reads through the uncommitted write buffers, newest first, and then the tree. Used by both the backend and pinned
  * views.
  */
+import { latin1Of } from "../../base/bytes.ts";
 import type { Bucket as TreeBucket } from "../bbolt/bucket.ts";
 import { assert, isVerified } from "../../base/assert.ts";
 import type { Wait } from "../../base/waits.ts";
@@ -15,7 +16,7 @@ import {
   type RowVisitor,
   type ScanMode,
 } from "./bucket.ts";
-import { nameOf, type WriteBuffer, type BufferedPair } from "./write-buffer.ts";
+import type { WriteBuffer, BufferedPair } from "./write-buffer.ts";
 import type { TreeReader, TreeRows } from "./tree-reader.ts";
 
 /** A write buffer as one view sees it. */
@@ -127,7 +128,7 @@ export class LayeredReader implements BackendReader {
 
   get(bucket: Bucket, key: Uint8Array): Uint8Array | undefined {
     assertNotRows(bucket);
-    const name = nameOf(key);
+    const name = latin1Of(key);
     for (const { buffer } of this.#layers) {
       const pair = buffer.pair(bucket, name);
       if (pair !== undefined) return pair.value;

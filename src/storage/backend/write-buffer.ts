@@ -4,7 +4,7 @@
  *
  * Rows of the `key` bucket are append-only; an out-of-order row starts a new buffer. The other buckets are maps.
  */
-import { emptyBytes } from "../../base/bytes.ts";
+import { emptyBytes, latin1Of } from "../../base/bytes.ts";
 import { allBuckets, type Bucket } from "./bucket.ts";
 import { rowKeySize } from "./row-key.ts";
 import { BufferedRows } from "./buffered-rows.ts";
@@ -67,7 +67,7 @@ export class WriteBuffer {
       pairs = new Map();
       this.#pairs[bucket.index] = pairs;
     }
-    pairs.set(nameOf(key), { key, value });
+    pairs.set(latin1Of(key), { key, value });
     this.#count(key.length + (value?.length ?? 0));
   }
 
@@ -83,9 +83,4 @@ export class WriteBuffer {
     this.operations++;
     this.bytes += bytes + writeOverheadBytes;
   }
-}
-
-/** The map key for a key's bytes. */
-export function nameOf(key: Uint8Array): string {
-  return Buffer.from(key.buffer, key.byteOffset, key.byteLength).toString("latin1");
 }

@@ -52,8 +52,3 @@ export function isInlineable(root: Node | undefined, pageSize: number): boolean 
   if (root === undefined || !root.isLeaf) return false;
   return !root.flags.includes(bucketElement) && root.sizeOf() <= pageSize / 4;
 }
-
-/** Converts a name to a string losslessly, one character per byte. */
-export function nameOf(name: Uint8Array): string {
-  return Buffer.from(name.buffer, name.byteOffset, name.byteLength).toString("latin1");
-}

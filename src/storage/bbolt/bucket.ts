@@ -6,12 +6,13 @@
  *
  * Inside a write transaction the touched part of the tree lives in {@link Node}s. See etcd-io/bbolt bucket.go.
  */
+import { latin1Of } from "../../base/bytes.ts";
 import { assert } from "../../base/assert.ts";
 import type { Steps } from "../../base/steps.ts";
 import { reading, type Wait } from "../../base/waits.ts";
 import { type AppendSource, LeafAppender } from "./append.ts";
 import { BucketError } from "./bucket-error.ts";
-import { decodeBucketHeader, encodeBucketHeader, encodeInlineBucket, isInlineable, nameOf } from "./bucket-header.ts";
+import { decodeBucketHeader, encodeBucketHeader, encodeInlineBucket, isInlineable } from "./bucket-header.ts";
 import { Cursor, type CursorSource, type PageSource } from "./cursor.ts";
 import { bucketElement, keySizeMax, treeDepthMax, valueSizeMax } from "./format.ts";
 import { largeRowBytes, Node } from "./node.ts";
@@ -52,7 +53,7 @@ export class Bucket implements CursorSource {
   /** A bucket from the value of its element. @throws {CorruptionError} */
   static fromValue(tx: Tx, name: Uint8Array, value: Uint8Array): Bucket {
     const { root, sequence, inline } = decodeBucketHeader(value, (problem) =>
-      tx.corrupt(`bucket ${nameOf(name)}: ${problem}`),
+      tx.corrupt(`bucket ${latin1Of(name)}: ${problem}`),
     );
     return new Bucket(tx, root, sequence, inline);
   }
@@ -108,7 +109,7 @@ export class Bucket implements CursorSource {
 
   /** The bucket of that name, or undefined. @throws {CorruptionError} */
   bucket(name: Uint8Array): Bucket | undefined {
-    const id = nameOf(name);
+    const id = latin1Of(name);
     const open = this.#buckets.get(id);
     if (open !== undefined) return open;
     const leaf = this.#leafElements(name);
@@ -130,7 +131,7 @@ export class Bucket implements CursorSource {
     const value = encodeInlineBucket(0n, new Node(true, 0, undefined));
     leaf.put(name, value, bucketElement);
     const bucket = Bucket.fromValue(this.#tx, name, value);
-    this.#buckets.set(nameOf(name), bucket);
+    this.#buckets.set(latin1Of(name), bucket);
     return bucket;
   }
 
@@ -140,7 +141,7 @@ export class Bucket implements CursorSource {
     const bucket = this.bucket(name);
     if (bucket === undefined) return false;
     bucket.#freeAll();
-    this.#buckets.delete(nameOf(name));
+    this.#buckets.delete(latin1Of(name));
     this.#leafNode(name).delete(name);
     return true;
   }

@@ -3,7 +3,7 @@ import { hex16 } from "../../../base/hex.ts";
 import { AlarmType, type ResponseOp } from "../../../wire/gen/etcdserverpb/rpc.ts";
 import { Event_EventType, type KeyValue } from "../../../wire/gen/mvccpb/kv.ts";
 import { Permission_Type, type Permission } from "../../../wire/gen/authpb/auth.ts";
-import { equalBytes, prefixEnd } from "../../../base/bytes.ts";
+import { equalBytes, isOpenEnded, prefixEnd } from "../../../base/bytes.ts";
 import { hex } from "../../shared/go-number.ts";
 import type { ResponseKind, Responses } from "../responses.ts";
 import { hashRows, memberRows, statusRows, type Rows } from "./rows.ts";
@@ -100,7 +100,7 @@ export const simpleForms: SimpleForms = {
   roleGrantPermission: ({ role }, out) => out.line(`Role ${role} updated`),
   roleRevokePermission: ({ role, key, rangeEnd }, out) => {
     if (rangeEnd.length === 0) out.line(`Permission of key ${key} is revoked from role ${role}`);
-    else if (isOpenEnd(rangeEnd)) out.line(`Permission of range [${key}, <open ended> is revoked from role ${role}`);
+    else if (isOpenEnded(rangeEnd)) out.line(`Permission of range [${key}, <open ended> is revoked from role ${role}`);
     else {
       out.text(`Permission of range [${key}, `);
       out.bytes(rangeEnd);
@@ -189,7 +189,7 @@ function printPermissions(
     out.text("\t");
     if (rangeEnd.length > 0) out.text("[");
     out.bytes(key);
-    if (isOpenEnd(rangeEnd)) out.text(", <open ended>");
+    if (isOpenEnded(rangeEnd)) out.text(", <open ended>");
     else if (rangeEnd.length > 0) {
       out.text(", ");
       out.bytes(rangeEnd);
@@ -202,9 +202,4 @@ function printPermissions(
     }
     out.line("");
   }
-}
-
-/** The range end `[0]` means the end of the key space. */
-function isOpenEnd(rangeEnd: Uint8Array): boolean {
-  return rangeEnd.length === 1 && rangeEnd[0] === 0;
 }

@@ -1,4 +1,5 @@
 /** The text output of `quorate space`: a one-sentence summary, a row for each member, then the largest prefixes and keys. */
+import { percent } from "../../../tools/diagnosis/text.ts";
 import { humanSize } from "../../../base/human-size.ts";
 import { printableKey } from "../../../base/printable-key.ts";
 import { describeUsage, describeMinutes } from "../../../server/usage/summary.ts";
@@ -126,8 +127,4 @@ function countsText({ keys, prefixes, isComplete }: KeyCounts, isProxy: boolean)
     `${server}\nIt has ${keys} keys${isComplete ? "" : "; not all of their prefixes were counted"}.\n\n` +
     columns([["PREFIX", "KEYS", "SHARE"], ...rows])
   );
-}
-
-function percent(share: number): string {
-  return `${Math.round(share * 100)} %`;
 }

@@ -1,6 +1,6 @@
 /** A member's space for the treemap. The member reports nested prefixes; a treemap needs disjoint parts. */
 import { limitsReport } from "../../diagnosis/prefix-quotas.ts";
-import type { MemberSpace } from "../../diagnosis/space.ts";
+import { type MemberSpace, numberOf } from "../../diagnosis/space.ts";
 import { describeMinutes } from "../../../server/usage/summary.ts";
 import type { KeyUsage, Rows } from "../../../wire/gen/quoratepb/space.ts";
 import type { Space, SpacePart, SpaceUsage } from "../api.ts";
@@ -84,8 +84,4 @@ function usageOf(rows: Rows | undefined): SpaceUsage {
 
 function countOnly(keys: number): SpaceUsage {
   return { keys, liveBytes: 0, historyBytes: 0 };
-}
-
-function numberOf(value: bigint | undefined): number | undefined {
-  return value === undefined ? undefined : Number(value);
 }
