@@ -134,6 +134,8 @@ function report(command: string, runs: readonly Run[]): void {
   ]);
   const failures = runs.flatMap((each) => Object.values(each) as TenantResult[]).map(({ failed }) => failed);
   console.log(`failed requests: ${failures.reduce((sum, count) => sum + count)}`);
+  // Failures under a greedy load are a result.
+  if (runs.some(({ alone }) => alone.failed > 0)) process.exitCode = 1;
 }
 
 export async function tenants(options: OptionsOf<"tenants">): Promise<void> {
