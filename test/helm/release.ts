@@ -44,7 +44,7 @@ export class Release {
   async exec(command: string, ordinal = 0): Promise<string> {
     const container = this.#kubelet.container(`${this.name}-${ordinal}`);
     const { code, stdout, stderr } = await container.exec(["env", ...busyMachine, ...command.split(" ")]);
-    if (code !== 0) throw new Error(`${command}: ${stdout}${stderr}`);
+    if (code !== 0) throw new Error(`${command} ended with ${code ?? "a signal"}: ${stdout}${stderr}`);
     return stdout;
   }
 

@@ -1,7 +1,7 @@
 /** One repository, written and restored by the previous release and by this one in turn. */
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFailed, onTestFinished, test } from "vitest";
 import { execute } from "../backup/procedure.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
@@ -26,6 +26,7 @@ test("each release continues, restores and verifies the other's timelines", asyn
     const dataDir = join(folder, `volume-${volume}`);
     const server = await ServerProcess.start({ command: join(bin, "etcd"), dataDir, args, ports: { client, peer } });
     onTestFinished(() => server.kill());
+    onTestFailed(() => console.error(`== ${server.command} on volume ${volume}\n${server.lines.join("\n")}`));
     const run = (commands: string): Promise<string> => execute(commands, { ETCDCTL_ENDPOINTS: server.endpoint });
     const keys = await run(`etcdctl put key${count} v; etcdctl get --prefix key --keys-only`);
     expect(keys.match(/key/g)).toHaveLength(count + 1);
