@@ -65,7 +65,7 @@ async function measure(
     ...(workload.limit === undefined ? {} : { limit: workload.limit }),
   };
   const result = await drive(job, () => cpuAtEdges.push(server.cpuSeconds()));
-  delayed?.stop();
+  await delayed?.stop();
   const [atBegin, atEnd] = cpuAtEdges;
   return { ...result, cpuMicros: ((atEnd - atBegin) * 1e6) / result.count, rss: server.memory().peak };
 }

@@ -198,7 +198,7 @@ export function makeCertificate(folder: string, name = "bench"): TlsFiles {
 }
 
 /** Delays every fsync and fdatasync of a process. Returns undefined if strace is missing or cannot attach. */
-export async function delaySyncs(pid: number, ms: number): Promise<{ stop(): void } | undefined> {
+export async function delaySyncs(pid: number, ms: number): Promise<{ stop(): Promise<void> } | undefined> {
   if (!["/usr/bin/strace", "/bin/strace"].some((path) => existsSync(path))) return undefined;
   const calls = "fsync,fdatasync";
   const tracer = spawn(
@@ -217,9 +217,15 @@ export async function delaySyncs(pid: number, ms: number): Promise<{ stop(): voi
     ],
     { stdio: "ignore" },
   );
+  const exited = new Promise<boolean>((resolve) => tracer.once("exit", () => resolve(true)));
   const failed = await Promise.race([
-    new Promise<boolean>((resolve) => tracer.once("exit", () => resolve(true))),
+    exited,
     new Promise<boolean>((resolve) => setTimeout(() => resolve(false), 1000)),
   ]);
-  return failed ? undefined : { stop: () => void tracer.kill("SIGINT") };
+  // A signal that the process receives while strace detaches can be lost.
+  const stop = async (): Promise<void> => {
+    tracer.kill("SIGINT");
+    await exited;
+  };
+  return failed ? undefined : { stop };
 }
