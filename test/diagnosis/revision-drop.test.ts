@@ -32,7 +32,7 @@ test("doctor --dir reports a revision drop, also after the revision has caught u
   await backUp(1);
   await backUp(5);
   const found = await drops();
-  expect(found).toMatchObject([{ severity: "warning", evidence: [expect.stringContaining(before)] }]);
+  expect(found).toMatchObject([{ severity: "info", evidence: [expect.stringContaining(before)] }]);
   expect((await new PasteShell(cluster.folder).run(found[0].commands)).output).toContain(before);
   rmSync(join(directory, before));
   expect(await drops()).toEqual([]);

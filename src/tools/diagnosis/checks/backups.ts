@@ -167,7 +167,7 @@ function checkRetained(
   const list = inspect(thisMachine, "List the backups.", `quorate backup list --dir ${shellWord(path)}`);
   const drop: Draft = {
     check: "revision-drop",
-    severity: "warning",
+    severity: "info",
     summary: `The cluster's revision has dropped between the backups in ${directory}`,
     members: [],
     evidence: beforeDrop.map((name) => `${printableText(name)} is the last backup from before a drop`),
