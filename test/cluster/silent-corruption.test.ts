@@ -461,3 +461,19 @@ test.each(["database", "WAL"])("a member whose flags name no peer repairs its %s
   expect(fleet.machine("m2").hasLogged(`the ${file} of this member cannot be used`)).toBe(true);
   expect(get(member("m2"), "pay")).toBe(value);
 });
+
+test.each([2, 60])(
+  "without a witness, a snapshot whose revision %i is unreadable replaces no database",
+  async (main) => {
+    await start(snapshots);
+    fleet.kill("m2");
+    await write("more", "keys", 110);
+    flip("m1", `\0\0\0${String.fromCharCode(main)}_`);
+    fleet.kill("m3");
+    const started = fleet.restart("m2");
+    await until(() => fleet.machine("m2").hasLogged("failed to save incoming database snapshot"));
+    fleet.kill("m1");
+    await fleet.run(Promise.all([started, fleet.restart("m3")]));
+    expect([get(member("m2"), "pay"), get(member("m2"), "more")]).toEqual([value, "keys"]);
+  },
+);

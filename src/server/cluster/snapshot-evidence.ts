@@ -1,7 +1,7 @@
 /** Gathers the evidence on a received database, from the local rows and the witnesses, until `snapshotVerdict` needs no more. */
 import { type SnapshotVerdict, snapshotVerdict } from "../../base/corruption-verdicts.ts";
-import { isCostlyToScan, PRESENT } from "../../hashes/collector.ts";
-import { Comparison } from "../../hashes/comparison.ts";
+import { PRESENT } from "../../hashes/collector.ts";
+import type { Comparison } from "../../hashes/comparison.ts";
 import type { PeerTarget } from "../../hashes/peer-target.ts";
 import { Membership } from "../../membership/membership.ts";
 import { hashBackend, hashedRevisions } from "../../mvcc/hash-backend.ts";
@@ -63,7 +63,7 @@ export async function judgeCopy(parts: WitnessParts, received: ReceivedCopy): Pr
   return { verdict: snapshotVerdict({ ...evidence, isSupported }), found, rows };
 }
 
-/** The copy is hashed only if a witness may be asked. */
+/** The copy is hashed even if no witness may be asked. @throws {CorruptionError} if one of its rows cannot be read. */
 async function askWitnesses(
   { base, hashes }: WitnessParts,
   copy: Backend,
@@ -73,9 +73,6 @@ async function askWitnesses(
   const { clock, random } = base.platform;
   const slicer = slicerOf(clock);
   const revisions = await slicer.run("snapshot verification", hashedRevisions(copy));
-  const { revision } = revisions;
-  if ((await Promise.all(witnesses.map(isCostlyToScan))).every((isCostly) => isCostly && !mayScan))
-    return new Comparison(revision, await hashes.collect(witnesses, { revision, mayScan }));
   const seed = { low: random.uint32(), high: random.uint32() };
   const [responses, hash] = await Promise.all([
     hashes.askEarly(witnesses, revisions, mayScan),
