@@ -24,6 +24,11 @@ export interface Published {
   readonly removed: readonly string[];
 }
 
+/** For a snapshot, its test restore and that restore's WAL. */
+export function spaceForBackup(databaseBytes: number): number {
+  return 2 * databaseBytes + (128 << 20);
+}
+
 /** @param path - the fsynced file, in `directory`. */
 export async function publishInDirectory(
   host: DirectoryHost,
@@ -39,6 +44,16 @@ export async function publishInDirectory(
   if (keepsAll(job.retention)) return { facts, removed: [] };
   await rejectDamaged(store, job, await damageOf(store, job.name, facts, job.signal));
   const removed = await removeExpired(store, { ...job, facts, log });
+  // The retention runs only after a backup, so a volume without room for the next one would stay full.
+  if (
+    facts.uncompared === true &&
+    ((await disk.volume(directory))?.freeBytes ?? Infinity) < spaceForBackup(facts.size)
+  ) {
+    const names = await removeExpired(store, { ...job, facts, log, isShortOfSpace: true });
+    if (names.length > 0)
+      log.warn("removed expired backups for lack of space, although no later one was compared", { names });
+    removed.push(...names);
+  }
   if (removed.length > 0) await disk.syncDirectory(directory);
   return { facts, removed };
 }

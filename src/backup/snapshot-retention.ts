@@ -30,6 +30,8 @@ export interface RetentionJob {
   readonly retention: Retention;
   /** When backups are due, if they are scheduled. */
   readonly schedule?: { next(afterMs: number): number | undefined } | undefined;
+  /** No backup stays merely because later ones were not compared. */
+  readonly isShortOfSpace?: boolean;
   readonly log: Logger;
   readonly signal?: AbortSignal | undefined;
 }
@@ -157,7 +159,8 @@ async function selectExpired(
   );
   // A backup from before a revision drop stays anyway, and holds another history.
   const retained = retainedBy(job);
-  const exempt = [...retained, ...keptUntilCompared(backups.filter(({ name }) => !retained.includes(name)))];
+  const series = backups.filter(({ name }) => !retained.includes(name));
+  const exempt = job.isShortOfSpace === true ? retained : [...retained, ...keptUntilCompared(series)];
   return [...backups.filter(isEarlier), ...before.filter(isSuperseded), ...expired].filter(
     ({ name }) => !exempt.includes(name),
   );

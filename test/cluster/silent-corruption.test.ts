@@ -312,6 +312,17 @@ test("`backup save` removes older backups only if a hash comparison has complete
   expect((await backUp()).removed).toHaveLength(2);
 });
 
+test("`backup save` keeps no additional backup if the next one might not fit", async () => {
+  await start();
+  const { name } = await backUp();
+  compactAfterEachSnapshot(1);
+  vi.spyOn(fleet.machine("m1").platform!.disk, "volume").mockImplementation((path) =>
+    Promise.resolve(path === "/backups" ? { freeBytes: 100 << 20, totalBytes: 1 << 30 } : undefined),
+  );
+  expect(await backUp(() => writeAndCompact(1))).toMatchObject({ facts: { uncompared: true }, removed: [name] });
+  expect(fleet.machine("m1").hasLogged("for lack of space")).toBe(true);
+});
+
 test("`backup save` keeps older backups if a compaction removes the value that a peer disputed", async () => {
   await start();
   await backUp();
