@@ -99,13 +99,14 @@ test.each([1, 2, 3, 4, 5, 6])(
     const ports = Array.from({ length: 2 + (random.uint32() % 4) }, (_, index) => 2410 + index);
     let portWithLeader: number | undefined;
     let calls = 0;
+    let { message }: { message: string } = reasons.noLeader;
     for (const port of ports) {
       const server = new GrpcServer({ clock });
       for (const path of [...reads, methods.leaseGrant.path]) {
         server.unary(path, (call) => {
           calls++;
           if (port === portWithLeader) call.respond(new Uint8Array(0));
-          else call.fail(Code.Unavailable, reasons.noLeader.message);
+          else call.fail(Code.Unavailable, message);
         });
       }
       await network.listen({ host: "10.0.0.1", port }, (connection) => server.handleConnection(connection));
@@ -124,5 +125,7 @@ test.each([1, 2, 3, 4, 5, 6])(
       portWithLeader = ports[random.uint32() % ports.length];
       await expect(send(reads[random.uint32() % reads.length])).resolves.toBeDefined();
     }
+    ({ message } = reasons.leaderChanged);
+    for (let count = 0; count < 5; count++) await expect(send(methods.range.path)).resolves.toBeDefined();
   },
 );

@@ -157,5 +157,6 @@ function isRetryable(path: string, error: unknown, { requiresLeader }: Caller, e
   if (!(error instanceof GrpcError) || error.code !== Code.Unavailable) return false;
   // With `hasleader`, a member without a leader rejects the call at once, and another member may have one.
   if (error.message === reasons.noLeader.message) return requiresLeader && endpointCount > 1 && readPaths.has(path);
+  if (error.message === reasons.leaderChanged.message) return path === methods.range.path;
   return path === methods.range.path && !error.message.startsWith("etcdserver: ");
 }
