@@ -37,6 +37,8 @@ export interface CallOptions {
   readonly signal?: AbortSignal;
   /** Sent as `grpc-timeout` and also enforced by the client. */
   readonly timeoutMs?: number;
+  /** Sent as `grpc-timeout`, but left to the caller to enforce. Calls with the same value share their header block. */
+  readonly advertisedTimeoutMs?: number | undefined;
   /** Replaces the connection's limit. */
   readonly maxReceiveBytes?: number | undefined;
 }
@@ -79,7 +81,10 @@ export class GrpcClient {
   readonly #maxReceiveBytes: number;
   readonly #maxSendBytes: number;
   /** The headers of the last call without a deadline, by path. They are reused for the same metadata object. */
-  readonly #prepared = new Map<string, { metadata: Metadata | undefined; headers: PreparedHeaders }>();
+  readonly #prepared = new Map<
+    string,
+    { metadata: Metadata | undefined; timeoutMs: number | undefined; headers: PreparedHeaders }
+  >();
   /** Calls that wait for the server's stream limit. */
   readonly #waiting: (() => void)[] = [];
   #isStartingWaiting = false;
@@ -282,7 +287,11 @@ export class GrpcClient {
         events: { message: (message) => events.message(message), ended, drained: () => events.drained() },
       });
       const remainingMs = deadlineMs === undefined ? undefined : deadlineMs - clock.monotonic();
-      this.#client.sendRequest(call, this.#headers(path, options.metadata, remainingMs), false);
+      this.#client.sendRequest(
+        call,
+        this.#headers(path, options.metadata, remainingMs ?? options.advertisedTimeoutMs),
+        false,
+      );
       started.isSent = true;
       opening.opened(call);
     };
@@ -292,8 +301,8 @@ export class GrpcClient {
   }
 
   #headers(path: string, metadata: Metadata | undefined, timeoutMs: number | undefined): PreparedHeaders {
-    const cached = timeoutMs === undefined ? this.#prepared.get(path) : undefined;
-    if (cached !== undefined && cached.metadata === metadata) return cached.headers;
+    const cached = this.#prepared.get(path);
+    if (cached !== undefined && cached.metadata === metadata && cached.timeoutMs === timeoutMs) return cached.headers;
     const fields: HeaderPair[] = [
       [":method", "POST"],
       [":scheme", this.#options.isSecure === true ? "https" : "http"],
@@ -306,8 +315,7 @@ export class GrpcClient {
     if (timeoutMs !== undefined) fields.push(["grpc-timeout", formatTimeout(timeoutMs)]);
     for (const [name, value] of Object.entries(metadata ?? {})) fields.push([name, value]);
     const headers = new PreparedHeaders(fields);
-    if (timeoutMs === undefined && this.#prepared.size < maxPreparedPaths)
-      this.#prepared.set(path, { metadata, headers });
+    if (this.#prepared.size < maxPreparedPaths) this.#prepared.set(path, { metadata, timeoutMs, headers });
     return headers;
   }
 

@@ -5,8 +5,8 @@
  * has the members checked (see member.ts). If that selects another member, a repeatable request is sent there too; its attempts
  * stay in flight, and the first response wins.
  *
- * The deadline is enforced by canceling the stream. A `grpc-timeout` header would differ for each request, and the header block
- * could not be reused.
+ * The deadline is enforced by canceling the stream. A write also advertises it, because a deposed leader submits a lost write
+ * again only if it has a deadline.
  */
 import { messageOf } from "../../base/errors.ts";
 import type { Metadata, StartedCall } from "../../grpc/client.ts";
@@ -22,6 +22,9 @@ import type { MemberSelector } from "./member-selector.ts";
 
 /** A member is avoided if it has not responded to a request for this long, even if it passes its probes. */
 const stalledMs = 2500;
+/** The advertised timeout is rounded up, so that header blocks are reused and the deadline expires here first. */
+const timeoutStepMs = 50;
+const advertisedMsMax = 24 * 3_600_000;
 /**
  * Number of rejected tokens after which a request or watch fails. Each change of a user or role can invalidate a new
  * token.
@@ -131,10 +134,12 @@ export class Request<Result> implements Abortable {
     const attempt: Attempt = { member, metadata, sentMs: clock.monotonic(), call: undefined };
     this.#attempts.push(attempt);
     this.#stalledAtMs = attempt.sentMs + stalledMs;
+    const steps = Math.ceil((this.#deadlineMs - attempt.sentMs) / timeoutStepMs) + 1;
+    const advertisedTimeoutMs = this.#rpc.isRepeatable ? undefined : Math.min(steps * timeoutStepMs, advertisedMsMax);
     attempt.call = member.connection[isRenewal === true ? "startExchange" : "startUnary"](
       path,
       body,
-      { metadata, maxReceiveBytes: maxResponseBytes },
+      { metadata, advertisedTimeoutMs, maxReceiveBytes: maxResponseBytes },
       (response) => this.#succeeded(attempt, response),
       (error) => this.#failed(attempt, error),
     );
