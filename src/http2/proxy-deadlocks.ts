@@ -13,7 +13,7 @@ export interface RequestMemory extends Memory {
 
 interface Sample {
   readonly holder: Holder;
-  /** For how long the connection has responded to probes, but sent nothing of the flow's granted requests. */
+  /** For how long the connection has responded to probes, but sent nothing of the flow's requests. */
   blockedMs: number;
 }
 
@@ -70,7 +70,7 @@ export class ProxyDeadlocks {
     this.#refusing.delete(flow);
   }
 
-  /** Call for each granted request at each check, before {@link endCheck}. */
+  /** Call for each request that is granted or has advanced, at each check, before {@link endCheck}. */
   sample({ flow, holder }: Reservation, progressBytes: number): void {
     if (progressBytes > 0) return void this.#samples.set(flow, { holder, blockedMs: 0 });
     if (this.#samples.has(flow)) return;

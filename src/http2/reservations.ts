@@ -118,6 +118,11 @@ export class Reservations {
     if (reservation.granted !== undefined) {
       const isSilent = holder.isSilent === true;
       if (queue.isSlow) holder.probe?.();
+      // On a slow link, the first windows of waiting requests arrive before the rest of the granted ones.
+      if (queue.direction === "request" && holder.heldBytes > progressSeen) {
+        this.#deadlocks.sample(reservation, holder.heldBytes - progressSeen);
+        reservation.progressSeen = holder.heldBytes;
+      }
       return isSilent ? 0 : progressBytes;
     }
     const waitsForServer = progressBytes === Infinity;
