@@ -24,7 +24,7 @@ export interface Published {
   readonly removed: readonly string[];
 }
 
-/** For a snapshot, its test restore and that restore's WAL. */
+/** The partial file, either the restored copy or the encrypted file, and a reserve for a WAL on the same device. */
 export function spaceForBackup(databaseBytes: number): number {
   return 2 * databaseBytes + (128 << 20);
 }

@@ -21,6 +21,7 @@ import { EtcdError } from "../wire/errors.ts";
 import type { BackupTool, VerifyOutput } from "./backup-tool.ts";
 import { MemoryLimitError } from "./child-memory.ts";
 import { createEncrypter, digestFile, encryptFile, type FileDigest } from "./encrypt.ts";
+import { spaceForBackup } from "./publish-snapshot.ts";
 import {
   type PeerVerdict,
   type SavedBackup,
@@ -59,8 +60,6 @@ type MemberCopy = SnapshotCopy & Pick<WrittenImage, "position">;
 const chunkBytes = 512 * 1024;
 const hashRowsPerStep = 1000;
 const unsyncedBytesMax = 8 << 20;
-/** Left free for the member, whose WAL may be on the same device. */
-const reserveBytes = 128 << 20;
 const copyCacheBytes = 1 << 20;
 
 /** @throws {Error} if no verified backup was produced. Only earlier backups remain in the directory then. */
@@ -231,12 +230,11 @@ async function writePart(job: BackupJob, part: string, onRevision?: (revision: n
 /** A full disk would harm the member, so a backup that would fill the disk is not started. */
 async function checkFreeSpace({ member, directory }: BackupJob, size: number): Promise<void> {
   const free = (await member.platform.disk.volume(directory))?.freeBytes ?? Infinity;
-  // The partial file, plus either the restored copy or the encrypted file.
-  const required = 2 * size + reserveBytes;
+  const required = spaceForBackup(size);
   if (free >= required) return;
   throw new Error(
     `no space for a backup in ${directory}: ${free} bytes are free, ${required} are required (twice the ` +
-      `database's ${size}, and ${reserveBytes} for the member)`,
+      `database's ${size}, and ${required - 2 * size} for the member)`,
   );
 }
 
