@@ -80,7 +80,7 @@ export class GrpcClient {
   readonly #userAgent: string;
   readonly #maxReceiveBytes: number;
   readonly #maxSendBytes: number;
-  /** The headers of the last call without a deadline, by path. They are reused for the same metadata object. */
+  /** The headers of the last call, by path. They are reused for the same metadata object. */
   readonly #prepared = new Map<
     string,
     { metadata: Metadata | undefined; timeoutMs: number | undefined; headers: PreparedHeaders }

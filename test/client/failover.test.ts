@@ -261,15 +261,12 @@ test("thousands of calls that wait for the stream limit fail one by one when the
   expect(new Set((await fleet.run(reads)).map(({ status }) => status))).toEqual(new Set(["rejected"]));
 });
 
-test.each([10_000, Infinity])(
-  "a write with a timeout of %d ms survives the deposition of its leader",
-  async (timeoutMs) => {
-    const client = await connectTo(leader);
-    isolate(leader);
-    const written = client.put("k", "v", { timeoutMs });
-    await elected(leader);
-    fleet.internet.healAll();
-    expect(await failure(written)).toBe("succeeded");
-    expect(await fleet.run(other.get("k"))).toMatchObject({ version: 1 });
-  },
-);
+test.each([{}, { ttlSeconds: 60 }])("a put with %j survives the deposition of its leader", async (options) => {
+  const client = await fleet.run(openClient(platformOf(clientHost), { endpoints: [leader.clientUrl] }));
+  isolate(leader);
+  const written = client.put("k", "v", { ...options, timeoutMs: 5000 });
+  await elected(leader);
+  fleet.internet.healAll();
+  expect(await failure(written)).toBe("succeeded");
+  expect(await fleet.run(other.get("k"))).toMatchObject({ version: 1 });
+});

@@ -13,7 +13,7 @@ import type { Metadata, StartedCall } from "../../grpc/client.ts";
 import type { GrpcError } from "../../grpc/status.ts";
 import type { Clock, Timer } from "../../platform/clock.ts";
 import { encodeFields, type Fields } from "../message-stream.ts";
-import type { Method } from "../methods.ts";
+import { type Method, methods } from "../methods.ts";
 import { onAbort } from "./abort-listeners.ts";
 import { EtcdError, UnknownOutcomeError } from "./errors.ts";
 import { classify, publicError } from "./failures.ts";
@@ -24,7 +24,6 @@ import type { MemberSelector } from "./member-selector.ts";
 const stalledMs = 2500;
 /** The advertised timeout is rounded up, so that header blocks are reused and the deadline expires here first. */
 const timeoutStepMs = 50;
-const advertisedMsMax = 24 * 3_600_000;
 /**
  * Number of rejected tokens after which a request or watch fails. Each change of a user or role can invalidate a new
  * token.
@@ -135,7 +134,8 @@ export class Request<Result> implements Abortable {
     this.#attempts.push(attempt);
     this.#stalledAtMs = attempt.sentMs + stalledMs;
     const steps = Math.ceil((this.#deadlineMs - attempt.sentMs) / timeoutStepMs) + 1;
-    const advertisedTimeoutMs = this.#rpc.isRepeatable ? undefined : Math.min(steps * timeoutStepMs, advertisedMsMax);
+    const mayWrite = isRenewal !== true && path !== methods.range.path;
+    const advertisedTimeoutMs = mayWrite && steps < Infinity ? steps * timeoutStepMs : undefined;
     attempt.call = member.connection[isRenewal === true ? "startExchange" : "startUnary"](
       path,
       body,
