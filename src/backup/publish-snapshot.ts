@@ -24,6 +24,9 @@ export interface Published {
   readonly removed: readonly string[];
 }
 
+/** Allows for the growth of the database until the next backup. */
+const growthFactor = 1.5;
+
 /** The partial file, either the restored copy or the encrypted file, and a reserve for a WAL on the same device. */
 export function spaceForBackup(databaseBytes: number): number {
   return 2 * databaseBytes + (128 << 20);
@@ -47,7 +50,7 @@ export async function publishInDirectory(
   // The retention runs only after a backup, so a volume without room for the next one would stay full.
   if (
     facts.uncompared === true &&
-    ((await disk.volume(directory))?.freeBytes ?? Infinity) < spaceForBackup(facts.size)
+    ((await disk.volume(directory))?.freeBytes ?? Infinity) < spaceForBackup(growthFactor * facts.size)
   ) {
     const names = await removeExpired(store, { ...job, facts, log, isShortOfSpace: true });
     if (names.length > 0)

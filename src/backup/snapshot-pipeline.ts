@@ -109,6 +109,8 @@ export async function saveSnapshot<Copy extends SnapshotCopy>(
     const { clusterId, ...member } = await source.describe();
     const isEncrypted = recipients.length > 0;
     const digest = await (isEncrypted ? source.encrypt({ source: part, target: encrypted }) : taken.digest());
+    // The retention considers the free space.
+    if (isEncrypted) await tryRemoveAsync(disk, part, log);
     const verifiedAt = formatTimestamp(clock.now());
     const facts: BackupMetadata = {
       clusterId,

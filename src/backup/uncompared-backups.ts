@@ -1,6 +1,6 @@
 /**
- * A backup that no peer was compared with may hold corrupt data, so it never expires the newest backup that was compared. The hashes
- * that a compaction caches show nothing about a later backup, but confirm the earlier backups of the same member.
+ * A backup that no peer was compared with may hold corrupt data, so it expires the newest compared backup only for lack of space.
+ * The hashes that a compaction caches show nothing about a later backup, but confirm the earlier backups of the same member.
  */
 import { type Backup, type BackupMetadata, isDisputed } from "./catalog.ts";
 

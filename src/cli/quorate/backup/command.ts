@@ -32,7 +32,7 @@ export const backupCommand: Command = {
       description:
         "The file gets its final name only after the HashKV of the restored copy has matched the member's, and has been " +
         "compared with its peers'. Older backups are removed only then. If a peer's hash differs and none has a majority, " +
-        "the retention limits are not applied. A backup that was not compared with a peer never replaces the newest one that was. " +
+        "the retention limits are not applied. A backup that was not compared with a peer replaces the newest one that was only for lack of space. " +
         "Upstream etcd members above 32 MiB are compared only by the hashes of their compactions.",
       example: "quorate backup save --endpoints https://10.0.0.1:2379 --dir /var/backups/etcd --keep 24",
       exitCodes: { 1: "No verified backup was saved." },
