@@ -316,7 +316,7 @@ test("`backup save` keeps no additional backup if the next one might not fit", a
   await start();
   const { name } = await backUp();
   compactAfterEachSnapshot(1);
-  vi.spyOn(fleet.machine("m1").platform!.disk, "volume").mockImplementation((path) =>
+  vi.spyOn(fleet.machine("m1").platform!.disk, "volume").mockImplementation((path?: string) =>
     Promise.resolve(path === "/backups" ? { freeBytes: 100 << 20, totalBytes: 1 << 30 } : undefined),
   );
   expect(await backUp(() => writeAndCompact(1))).toMatchObject({ facts: { uncompared: true }, removed: [name] });
