@@ -298,7 +298,9 @@ export class ClientBudget {
 
   #mayEvict(stalled: Holder, isCritical: boolean): boolean {
     const canResume = stalled.isUnary !== true && stalled.path !== undefined && !this.#reservations.has(stalled);
-    if (canResume || this.#idleMs(stalled) >= callStallMs) return true;
+    if (this.#idleMs(stalled) >= callStallMs) return true;
+    // Evicting a lease renewal that is queued behind other streams would free nothing.
+    if (canResume) return this.#sizeOf(stalled) > unreservedBytesMax;
     // A waiting request holds the smallest window and its headers.
     return isCritical && !this.#reservations.isGranted(stalled) && this.#sizeOf(stalled) > 2 * reserveBytes;
   }
