@@ -82,8 +82,7 @@ class Run {
       mayFail: guarantees.mayFail(this.#plan, group),
       mayFailIfCritical:
         kind === "paused" &&
-        (this.#plan.length > 1 || guarantees.holdsWithoutGrant(group)) &&
-        !this.#plan.some(guarantees.needsAllAtOnce),
+        (guarantees.holdsWithoutGrant(group) || (this.#plan.length > 1 && !this.#plan.some(guarantees.needsAllAtOnce))),
       withRoomMs:
         kind === "slow" && (operation === "get" || operation === "stream")
           ? guarantees.withRoomMs(this.#plan)
