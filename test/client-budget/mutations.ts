@@ -35,7 +35,7 @@ const rowsByFile: Record<string, Row[]> = {
     ["room during a recovery", 50084, "grantedBytes === 0", "false"],
     ["room for responses during a recovery", 8074, "5 / 8", "3 / 4"],
     ["refusal", 94, "this.#withoutAdmissionMs < 2 * stallMs", "true"],
-    ["a completed request is progress", 7035, "this.#previous.delete(flow);", ""],
+    ["a completed request is progress", 3061, "this.#previous.delete(flow);", ""],
     ["a pause is no deadlock", 1258, "holder.isSilent !== true", "true"],
   ],
   "http2/client-budget.ts": [
