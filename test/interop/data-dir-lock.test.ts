@@ -79,30 +79,37 @@ describe.each(releasesOr("3.6"))("%s", (release) => {
 });
 
 describe.skipIf(upstreamEtcd("3.6") === undefined)(titleFor("3.6", "one data directory"), () => {
-  test("a waiting upstream member stays locked out when quorate installs a snapshot", async () => {
-    const cluster = await TestCluster.bootstrap(
-      [undefined, undefined, undefined],
-      ["--snapshot-count=10", "--snapshot-catchup-entries=1"],
-    );
-    onTestFinished(() => cluster.close());
-    const [lagging, ...peers] = cluster.members;
-    await lagging.stop();
-    await eventually("the peers accept writes", () =>
-      withClient(peers[0].endpoint, (client) => put(client, "key", "")),
-    );
-    await withClient(peers[0].endpoint, async (client) => {
-      for (let count = 0; count < 300; count++) await put(client, "key", "value");
-    });
-    for (const peer of peers) peer.process?.signal("SIGSTOP");
-    cluster.launch(lagging);
-    expect(await lagging.process?.waitForLine("restarting local member")).toBe(true);
-    const waiter = await launchWaiter(requireUpstreamEtcd("3.6").etcd, lagging.dataDir);
-    for (const peer of peers) peer.process?.signal("SIGCONT");
-    await expectRejected(waiter);
-    expect(
-      await eventually("the member serves", () => withClient(lagging.endpoint, (client) => get(client, "key"))),
-    ).toBe("value");
-  });
+  test.each(["discards", "keeps"])(
+    "a waiting upstream member stays locked out if a snapshot %s the file",
+    async (fate) => {
+      const cluster = await TestCluster.plan(3, { flags: ["--snapshot-count=10", "--snapshot-catchup-entries=1"] });
+      onTestFinished(() => cluster.close());
+      const [lagging, ...peers] = cluster.members;
+      // A member that has missed the first start of a peer keeps its old file, and the lock on it.
+      const isKept = fate === "keeps";
+      await Promise.all(cluster.members.slice(0, isKept ? 2 : 3).map((member) => cluster.start(member)));
+      await eventually("it has caught up", () => withClient(lagging.endpoint, (client) => put(client, "key", "")));
+      await lagging.stop();
+      if (isKept) await cluster.start(peers[1]);
+      await eventually("the peers accept writes", () =>
+        withClient(peers[0].endpoint, (client) => put(client, "key", "")),
+      );
+      await withClient(peers[0].endpoint, async (client) => {
+        for (let count = 0; count < 300; count++) await put(client, "key", "value");
+      });
+      for (const peer of peers) peer.process?.signal("SIGSTOP");
+      cluster.launch(lagging);
+      expect(await lagging.process?.waitForLine("restarting local member")).toBe(true);
+      const waiter = await launchWaiter(requireUpstreamEtcd("3.6").etcd, lagging.dataDir);
+      for (const peer of peers) peer.process?.signal("SIGCONT");
+      expect(await lagging.process?.waitForLine(isKept ? "the old file is kept" : "applied snapshot")).toBe(true);
+      if (isKept) expect(await waiter.waitForLine("db file is flocked by another process")).toBe(true);
+      else await expectRejected(waiter);
+      expect(
+        await eventually("the member serves", () => withClient(lagging.endpoint, (client) => get(client, "key"))),
+      ).toBe("value");
+    },
+  );
 
   test("a waiting quorate member stays locked out while upstream replaces its database, and then reads the final state", async () => {
     const dataDir = folder();
