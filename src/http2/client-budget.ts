@@ -285,7 +285,7 @@ export class ClientBudget {
   *#evictStalled(stalled: readonly Holder[]): Steps<void> {
     let stalledBytes = stalled.reduce((sum, holder) => sum + this.#sizeOf(holder), 0);
     const harmlessBytes = this.limitBytes * (this.waitingCount > 0 ? levels.guaranteed : levels.step);
-    const isCritical = this.#exceeds(levels.critical + this.#reservations.recoveringBytes / this.limitBytes);
+    const isCritical = this.#exceeds(levels.critical + this.#reservations.forcedBytes / this.limitBytes);
     const queue = this.#ranked(stalled.filter((holder) => this.#mayEvict(holder, isCritical)));
     for (let holder = queue.take(); holder !== undefined && this.#exceeds(levels.shared); holder = queue.take()) {
       if (stalledBytes < harmlessBytes) return;
@@ -329,7 +329,7 @@ export class ClientBudget {
   }
 
   /**
-   * The order of eviction: stalled holders first; within them and within the rest, streams, connections, then small holders;
+   * The order of eviction: stalled holders and forced grants first; within them and within the rest, streams, connections, then small holders;
    * then by weight, the largest and the newest, so that under overload the older responses complete.
    *
    * Until a stream stalls, its weight is that of its whole connection, so that a burst evicts its own streams.
@@ -338,7 +338,7 @@ export class ClientBudget {
     const account = this.#accounts.get(holder);
     if (account === undefined || holder === this.#exempt?.holder) return undefined;
     const bytes = this.#sizeOf(holder);
-    const isActive = this.#idleMs(holder) < stallMs;
+    const isActive = this.#idleMs(holder) < stallMs && !this.#reservations.isForced(holder);
     const kind = isReserved(bytes) ? 2 : Number(holder.path === undefined);
     const weight = isActive ? Math.min(account.total.bytes, 2 ** 31) : bytes;
     // One byte for each key: `clz32` is at most 32, and falls as its argument grows.

@@ -49,8 +49,8 @@ export interface Holder {
   takeProgress(): number;
   /** For how long {@link takeProgress} can report nothing although the client reads steadily. Default 0. */
   readonly progressDelayMs?: number;
-  /** Sends a PING if its client has been quiet. */
-  probe?(): void;
+  /** Sends a PING if its client has been quiet, at most once per interval. */
+  probe?(intervalMs?: number): void;
   /** Its client has sent nothing since a {@link probe}. */
   readonly isSilent?: boolean;
   /** Releases its memory and ends with an error that clients retry. */

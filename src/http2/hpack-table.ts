@@ -14,6 +14,7 @@ export class DynamicTable {
   /** Entries ever added; the newest is at `(#added - 1) & #mask`. */
   #added = 0;
   #count = 0;
+  /** Sum of the entries' sizes. Invariant: at most `sizeLimit`. */
   #size = 0;
   #sizeLimit: number;
 
@@ -26,11 +27,6 @@ export class DynamicTable {
 
   get count(): number {
     return this.#count;
-  }
-
-  /** Sum of the entries' sizes. Invariant: at most `sizeLimit`. */
-  get size(): number {
-    return this.#size;
   }
 
   get sizeLimit(): number {

@@ -46,6 +46,8 @@ export interface Reservation {
   /** The grant is recent while this is positive. */
   recentMs: number;
   progressSeen: number;
+  /** It was granted without room, to resolve a proxy's deadlock. */
+  isForced: boolean;
 }
 
 export class MemoryQueue {
@@ -54,6 +56,8 @@ export class MemoryQueue {
   readonly direction: Direction;
   readonly messageBytesMax: number;
   grantedBytes = 0;
+  /** The part of `grantedBytes` in {@link Reservation.isForced | forced} grants. */
+  forcedBytes = 0;
   /** The number of its waiting responses that hold a request. */
   heldRequests = 0;
   #recentBytes = 0;
@@ -90,9 +94,10 @@ export class MemoryQueue {
   }
 
   /** Adds a granted reservation to the totals, or removes it. */
-  count({ flow, bytes, recentMs }: Reservation, sign: 1 | -1): void {
+  count({ flow, bytes, recentMs, isForced }: Reservation, sign: 1 | -1): void {
     this.grantedBytes += sign * bytes;
     flow.grantedBytes += sign * bytes;
+    if (isForced) this.forcedBytes += sign * bytes;
     if (recentMs > 0) this.#recentBytes += sign * bytes;
   }
 

@@ -35,11 +35,6 @@ export class ProxyDeadlocks {
     this.#memory = memory;
   }
 
-  /** These grants may exceed the budget, which is no reason to evict other clients sooner. */
-  get recoveringBytes(): number {
-    return sumOf([...this.#recovering.keys()]);
-  }
-
   /** A waiter to grant although its queue has no room. Takes whole connections, because a part of each would unblock none. */
   next(queue: MemoryQueue): Reservation | undefined {
     const { limitBytes, ceilingBytes } = this.#memory;
@@ -87,7 +82,7 @@ export class ProxyDeadlocks {
     [this.#previous, this.#samples] = [this.#samples, new Map()];
     for (const [flow, { holder }] of blocked) this.#recovering.set(flow, holder);
     const mostBytes = Math.max(sumOf(this.#queues) / 2, this.#memory.limitBytes * levels.guaranteed);
-    this.#admitsAll = this.recoveringBytes >= mostBytes;
+    this.#admitsAll = sumOf([...this.#recovering.keys()]) >= mostBytes;
     const flows = blocked.flatMap(([, { holder }]) => this.#queues.map((queue) => queue.flowOf(holder)));
     this.#withoutAdmissionMs = flows.some(({ waiters }) => waiters.size > 0)
       ? this.#withoutAdmissionMs + checkPeriodMs

@@ -38,9 +38,9 @@ export class Reservations {
     this.#deadlocks = new ProxyDeadlocks(requests, memory);
   }
 
-  /** @see ProxyDeadlocks.recoveringBytes */
-  get recoveringBytes(): number {
-    return this.#deadlocks.recoveringBytes;
+  /** Forced grants may exceed the budget, which is no reason to evict other clients sooner. */
+  get forcedBytes(): number {
+    return this.#queues.reduce((sum, { forcedBytes }) => sum + forcedBytes, 0);
   }
 
   has(holder: Holder): boolean {
@@ -49,6 +49,11 @@ export class Reservations {
 
   isGranted(holder: Holder): boolean {
     return this.has(holder) && this.#byHolder.get(holder)?.granted === undefined;
+  }
+
+  /** @see Reservation.isForced */
+  isForced(holder: Holder): boolean {
+    return this.#byHolder.get(holder)?.isForced === true;
   }
 
   /** @see ClientBudget.reserve */
@@ -67,6 +72,7 @@ export class Reservations {
       granted,
       recentMs: stallMs,
       progressSeen: 0,
+      isForced: false,
     };
     this.#byHolder.set(holder, reservation);
     const wouldOvertake = flow.waiters.size > 0 || (this.#isWaking && queue.waiting.size > 0);
@@ -117,7 +123,8 @@ export class Reservations {
     const { flow, queue, progressSeen } = reservation;
     if (reservation.granted !== undefined) {
       const isSilent = holder.isSilent === true;
-      if (queue.isSlow) holder.probe?.();
+      // A probed waiter misses the grants of this check, so probing it at each could starve it.
+      if (queue.isSlow) holder.probe?.(stallMs);
       // On a slow link, the first windows of waiting requests arrive before the rest of the granted ones.
       if (queue.direction === "request" && holder.heldBytes > progressSeen) {
         this.#deadlocks.sample(reservation, holder.heldBytes - progressSeen);
@@ -187,8 +194,10 @@ export class Reservations {
     for (let hasGranted = true; hasGranted;) {
       hasGranted = false;
       for (const queue of this.#queues) {
-        const waiter = queue.next() ?? this.#deadlocks.next(queue);
+        const fitting = queue.next();
+        const waiter = fitting ?? this.#deadlocks.next(queue);
         if (waiter === undefined) continue;
+        waiter.isForced = fitting === undefined;
         hasGranted = true;
         const { granted, holder } = waiter;
         this.#stopWaiting(waiter);

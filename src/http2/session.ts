@@ -114,9 +114,10 @@ export class Http2Session extends FrameWriter {
   }
 
   /** Sends a PING to a peer that has been quiet, unless one is outstanding. */
-  probe(): void {
+  probe(intervalMs = 0): void {
     const nowMs = this.#clock.monotonic();
     if (this.closing || this.isSilent || nowMs - this.lastReceivedMs < stallMs / 5) return;
+    if (nowMs - this.#probedMs < intervalMs) return;
     this.#probedMs = nowMs;
     this.ping(0);
   }

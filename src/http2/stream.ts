@@ -89,8 +89,8 @@ export abstract class Http2Stream implements Holder {
     return session.output.blocked || session.sendWindow < usefulWindowBytes ? connectionBytes : Infinity;
   }
 
-  probe(): void {
-    this.session.probe();
+  probe(intervalMs?: number): void {
+    this.session.probe(intervalMs);
   }
 
   get isSilent(): boolean {

@@ -1,4 +1,5 @@
 /** What docs/decisions/0019-client-budget.md promises to the clients of a plan. */
+import { frameBytes } from "./link.ts";
 import { budgetBytes, bytesOf, type Group } from "./plan.ts";
 import type { Operation, Size } from "./requests.ts";
 
@@ -13,6 +14,8 @@ export const immediateMs = 200;
 const stepMs = 500;
 /** For a call that waits while the budget has room. */
 const promptMs = 2000;
+/** A stalled call is evicted after this long. */
+const callStallMs = 10_000;
 
 export const neverResumes = ({ kind }: Group): boolean => kind === "frozen" || kind === "abandoning";
 const isStopped = ({ kind }: Group): boolean => kind === "frozen" || kind === "paused";
@@ -38,8 +41,14 @@ const readsInRoundTrips = ({ kind, operation, size, clients, conduct }: Group): 
   clients > 3 &&
   conduct.receiveWindow === 65_535;
 
+/** These calls end so soon that they may take many steps without ever filling the budget. */
+const endsWithinSteps = (group: Group): boolean =>
+  group.kind === "distant" ||
+  (group.kind === "slow" && ["get", "stream"].includes(group.operation) && group.size === "medium") ||
+  readsInRoundTrips(group);
+
 export function withRoomMs(plan: readonly Group[]): number {
-  return 5 * stepMs + turnsMs(plan.filter((group) => group.kind === "distant" || readsInRoundTrips(group)));
+  return 5 * stepMs + turnsMs(plan.filter(endsWithinSteps));
 }
 
 /** The response needs no grant, or has left it for a socket buffer. */
@@ -51,13 +60,21 @@ export function renewalMs(plan: readonly Group[], group: Group): number {
   if (group.kind !== "proxied" || group.operation !== "put") return promptMs;
   // Only evictions end an overload that is spread over several connections.
   if (mayFail(plan, group) && group.conduct.proxy?.connections !== 1) return Infinity;
-  return plan.some((other) => other !== group && ["put", "txn"].includes(other.operation)) ? Infinity : 5000;
+  const others = plan.filter((other) => other !== group);
+  return others.some(({ operation }) => operation === "put" || operation === "txn") ? Infinity : 5000 + turnsMs(others);
 }
 
 /** Stalled watchers are evicted early, and responses stop below the level at which events do. */
 const leavesRoomForEvents = (group: Group): boolean =>
   group.operation === "get" ||
   (group.operation === "watch" && neverResumes(group) && bytesOf(group) < 1.2 * budgetBytes);
+
+/** Each request sends one frame without a grant, which only an eviction releases. */
+const fillsWithFirstWindows = (group: Group): boolean =>
+  isStopped(group) &&
+  ["put", "txn"].includes(group.operation) &&
+  group.clients * group.callsEach * frameBytes >= roomBytes &&
+  group.clients > 3;
 
 /** The longest that a call of another client may take, whatever the budget holds. */
 export function bystanderMs(plan: readonly Group[], operation: Operation, size: Size): number {
@@ -68,10 +85,10 @@ export function bystanderMs(plan: readonly Group[], operation: Operation, size: 
       ? operation !== "stream"
       : group.operation === operation && (group.size === size || operation === "stream");
   if (!plan.some(competes)) return immediateMs;
-  // Neither stopped processes nor a few connections fill the budget.
+  // Neither stopped processes nor a few connections fill the budget with grants.
   const [group] = plan;
   return plan.length === 1 &&
     (isStopped(group) || (group.clients <= (group.operation === "get" ? 3 : 1) && group.kind !== "proxied"))
-    ? promptMs + turnsMs(plan.filter(readsInRoundTrips))
+    ? promptMs + turnsMs(plan.filter(readsInRoundTrips)) + (fillsWithFirstWindows(group) ? callStallMs : 0)
     : Infinity;
 }
