@@ -270,3 +270,13 @@ test.each([{}, { ttlSeconds: 60 }])("a put with %j survives the deposition of it
   expect(await failure(written)).toBe("succeeded");
   expect(await fleet.run(other.get("k"))).toMatchObject({ version: 1 });
 });
+
+test.each(["lock", "tryLock"] as const)("%s survives the deposition of its leader", async (method) => {
+  const client = await fleet.run(openClient(platformOf(clientHost), { endpoints: [leader.clientUrl] }));
+  isolate(leader);
+  const locked = client[method]("job", { timeoutMs: 5000 });
+  await elected(leader);
+  fleet.internet.healAll();
+  expect(await fleet.run(locked)).toBeDefined();
+  expect(await fleet.run(other.tryLock("job"))).toBeUndefined();
+});

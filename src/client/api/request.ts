@@ -24,6 +24,8 @@ import type { MemberSelector } from "./member-selector.ts";
 const stalledMs = 2500;
 /** The advertised timeout is rounded up, so that header blocks are reused and the deadline expires here first. */
 const timeoutStepMs = 50;
+/** Advertised by a repeatable write without a deadline, such as a step of a lock. Submitting it again is always harmless. */
+const repeatableTimeoutMs = 24 * 3_600_000;
 /**
  * Number of rejected tokens after which a request or watch fails. Each change of a user or role can invalidate a new
  * token.
@@ -135,11 +137,12 @@ export class Request<Result> implements Abortable {
     this.#stalledAtMs = attempt.sentMs + stalledMs;
     const steps = Math.ceil((this.#deadlineMs - attempt.sentMs) / timeoutStepMs) + 1;
     const mayWrite = isRenewal !== true && path !== methods.range.path;
-    const advertisedTimeoutMs = mayWrite && steps < Infinity ? steps * timeoutStepMs : undefined;
+    const withoutDeadlineMs = this.#rpc.isRepeatable ? repeatableTimeoutMs : undefined;
+    const timeoutMs = steps < Infinity ? steps * timeoutStepMs : withoutDeadlineMs;
     attempt.call = member.connection[isRenewal === true ? "startExchange" : "startUnary"](
       path,
       body,
-      { metadata, advertisedTimeoutMs, maxReceiveBytes: maxResponseBytes },
+      { metadata, advertisedTimeoutMs: mayWrite ? timeoutMs : undefined, maxReceiveBytes: maxResponseBytes },
       (response) => this.#succeeded(attempt, response),
       (error) => this.#failed(attempt, error),
     );
