@@ -25,8 +25,17 @@ const totalBytes = (plan: readonly Group[]): number => plan.reduce((sum, group) 
 export const needsAllAtOnce = ({ kind, operation, callsEach }: Group): boolean =>
   kind === "proxied" && operation === "put" && callsEach > 1;
 
+const uploads = ({ operation }: Group): boolean => operation === "put" || operation === "txn";
+/** Spread over many connections, each request sends one frame before its window shrinks. */
+const firstWindowBytes = (plan: readonly Group[]): number =>
+  plan
+    .filter((group) => uploads(group) && group.clients > 3)
+    .reduce((sum, { clients, callsEach }) => sum + clients * callsEach * frameBytes, 0);
+
 export function mayFail(plan: readonly Group[], group: Group): boolean {
   if (needsAllAtOnce(group)) return totalBytes(plan) > 1.2 * budgetBytes;
+  // These reach the ceiling if they arrive while a deadlock is being resolved.
+  if (uploads(group) && plan.some(needsAllAtOnce) && firstWindowBytes(plan) > budgetBytes) return true;
   return neverResumes(group) || (group.kind === "paused" && group.operation === "watch");
 }
 
@@ -61,7 +70,8 @@ export function renewalMs(plan: readonly Group[], group: Group): number {
   // Only evictions end an overload that is spread over several connections.
   if (mayFail(plan, group) && group.conduct.proxy?.connections !== 1) return Infinity;
   const others = plan.filter((other) => other !== group);
-  return others.some(({ operation }) => operation === "put" || operation === "txn") ? Infinity : 5000 + turnsMs(others);
+  if (others.some(uploads)) return Infinity;
+  return 5000 + (mayFail(plan, group) ? turnsMs(others) : 0);
 }
 
 /** Stalled watchers are evicted early, and responses stop below the level at which events do. */
@@ -69,12 +79,9 @@ const leavesRoomForEvents = (group: Group): boolean =>
   group.operation === "get" ||
   (group.operation === "watch" && neverResumes(group) && bytesOf(group) < 1.2 * budgetBytes);
 
-/** Each request sends one frame without a grant, which only an eviction releases. */
+/** With one step of grants, they reach the level at which every request waits. */
 const fillsWithFirstWindows = (group: Group): boolean =>
-  isStopped(group) &&
-  ["put", "txn"].includes(group.operation) &&
-  group.clients * group.callsEach * frameBytes >= roomBytes &&
-  group.clients > 3;
+  isStopped(group) && firstWindowBytes([group]) >= (3 / 4 - 1 / 8) * budgetBytes;
 
 /** The longest that a call of another client may take, whatever the budget holds. */
 export function bystanderMs(plan: readonly Group[], operation: Operation, size: Size): number {
