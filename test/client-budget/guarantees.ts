@@ -44,10 +44,10 @@ const turnsMs = (groups: readonly Group[]): number => (200 * totalBytes(groups))
 
 /** Once these clients run, each call takes a tick per window, as over a distance. */
 const readsInRoundTrips = ({ kind, operation, size, clients, conduct }: Group): boolean =>
-  (kind === "fast" || (kind === "paused" && conduct.pause!.untilMs < 10_000)) &&
+  (kind === "fast" || kind === "proxied" || (kind === "paused" && conduct.pause!.untilMs < 10_000)) &&
   operation !== "put" &&
   size === "large" &&
-  clients > 3 &&
+  clients * (conduct.proxy?.connections ?? 1) > 3 &&
   conduct.receiveWindow === 65_535;
 
 /** These calls end so soon that they may take many steps without ever filling the budget. */
