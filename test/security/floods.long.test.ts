@@ -13,6 +13,7 @@ import { HpackEncoder, type HeaderPair } from "../../src/http2/hpack-encoder.ts"
 import { Code } from "../../src/wire/errors.ts";
 import { calls, hasEnded, opening, exchangeFrames } from "../process/raw-grpc.ts";
 import { get, put, withClient } from "../support/client.ts";
+import { eventually } from "../support/eventually.ts";
 import { defaultTimeoutMs, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { frame, goAwayCode, parseFrames, preface, requestFields, settings, uint32 } from "../support/raw-http2.ts";
 
@@ -85,8 +86,16 @@ function expectDisconnected({ isDisconnected, code = ErrorCode.enhanceYourCalm }
   expect({ isDisconnected, code }).toEqual({ isDisconnected: true, code: ErrorCode.enhanceYourCalm });
 }
 
-/** Sends `makeFrames(n)` repeatedly until the member closes the connection, at most `countMax` times. */
-function flood(countMax: number, makeFrames: (n: number) => Uint8Array): Promise<Outcome> {
+/**
+ * Sends `makeFrames(n)` repeatedly until the member closes the connection, at most `countMax` times.
+ *
+ * @param until - the connection stays open until this settles.
+ */
+function flood(
+  countMax: number,
+  makeFrames: (n: number) => Uint8Array,
+  until: Promise<unknown> = Promise.resolve(),
+): Promise<Outcome> {
   return new Promise((resolve) => {
     const received: Buffer[] = [];
     let count = 0;
@@ -98,6 +107,7 @@ function flood(countMax: number, makeFrames: (n: number) => Uint8Array): Promise
       writeMore();
     });
     sockets.push(socket);
+    const end = (): void => void socket.end(() => (isEnded = true));
     const writeMore = (): void => {
       while (!isClosed && count < countMax) {
         const parts: Uint8Array[] = [];
@@ -105,7 +115,7 @@ function flood(countMax: number, makeFrames: (n: number) => Uint8Array): Promise
         if (!socket.write(Buffer.concat(parts))) return void socket.once("drain", writeMore);
       }
       // The last frame may be the one that exceeds the limit, so wait for the member's reaction.
-      if (count >= countMax) closing = setTimeout(() => socket.end(() => (isEnded = true)), 2000);
+      if (count >= countMax) closing = setTimeout(() => void until.then(end, end), 2000);
     };
     socket.on("data", (bytes: Buffer) => received.push(bytes));
     socket.on("error", () => undefined); // a TCP reset also counts as closing
@@ -262,10 +272,14 @@ test(
     const peer = new Requests();
     const part = new Uint8Array(16_384);
     const start = Buffer.concat([Uint8Array.of(0), uint32(2_000_000), part.subarray(5)]);
-    const outcome = await flood(26_000, (n) =>
-      Buffer.concat([peer.headers(2 * n + 1), frame(FrameType.data, 0, 2 * n + 1, start)]),
-    );
-    expect(server.lines.filter((line) => line.includes('"reason":"memory"'))).not.toEqual([]);
+    const earlier = server.lines.length;
+    const hasEvicted = (): boolean => server.lines.slice(earlier).some((line) => line.includes('"reason":"memory"'));
+    const evicted = eventually("the stall timeout has evicted a request", hasEvicted, {
+      limitMs: 2 * defaultTimeoutMs,
+    });
+    const request = (n: number): Uint8Array =>
+      Buffer.concat([peer.headers(2 * n + 1), frame(FrameType.data, 0, 2 * n + 1, start)]);
+    const [outcome] = await Promise.all([flood(26_000, request, evicted), evicted]);
     expect(outcome).toEqual({ isDisconnected: false, code: undefined });
   },
 );
