@@ -1,6 +1,7 @@
 /**
  * Records where one put overtakes another as it would in etcd, for `checkers/write-order.ts`:
  *
+ * - The client sends calls that waited for its connection in any order. Their stream IDs show that order.
  * - The failpoint `afterIsMemberExist` delays one call and not the next.
  * - Without a stream, a follower forwards proposals in concurrent POST requests. Source: etcd rafthttp/pipeline.go.
  *
@@ -8,6 +9,7 @@
  */
 import { Failpoint } from "../../src/base/failpoints.ts";
 import { GrpcServer } from "../../src/grpc/server.ts";
+import { Http2Stream } from "../../src/http2/stream.ts";
 import { Pipeline } from "../../src/peer/pipeline.ts";
 import { RawNode } from "../../src/raft/raw-node.ts";
 import { decodeEntryRequest } from "../../src/server/apply/entry-request.ts";
@@ -31,8 +33,10 @@ export class OvertakingObserver {
   /** By put: those that arrived while it slept at the failpoint. */
   readonly #arrivedDuringSleep = new Map<string, Set<string>>();
   readonly #submissions = new Map<string, Submission>();
+  readonly #streams = new Map<string, Http2Stream>();
 
   hasOvertaken(later: string, earlier: string): boolean {
+    if (this.#wasSentBefore(later, earlier)) return true;
     if (this.#arrivedDuringSleep.get(earlier)?.has(later) === true) return true;
     const [first, second] = [this.#submissions.get(earlier), this.#submissions.get(later)];
     if (first?.received === undefined || second?.received === undefined) return false;
@@ -41,10 +45,16 @@ export class OvertakingObserver {
   }
 
   observe(): Undo[] {
-    return [...this.#observeFailpoint(), ...this.#observeForwarding()];
+    return [...this.#observeArrivals(), ...this.#observeForwarding()];
   }
 
-  #observeFailpoint(): Undo[] {
+  #wasSentBefore(one: string, other: string): boolean {
+    const [first, second] = [this.#streams.get(one), this.#streams.get(other)];
+    return first !== undefined && first.session === second?.session && first.id < second.id;
+  }
+
+  #observeArrivals(): Undo[] {
+    const streams = this.#streams;
     const arrivedDuringSleep = this.#arrivedDuringSleep;
     const sleeping = new Set<Set<string>>();
     let current: string | undefined;
@@ -53,6 +63,7 @@ export class OvertakingObserver {
         if (path !== "/etcdserverpb.KV/Put") return unary.call(this, path, handler);
         unary.call(this, path, (call, bytes) => {
           current = pipedValueOf(decodePutRequest(bytes));
+          if (current !== undefined && call.holder instanceof Http2Stream) streams.set(current, call.holder);
           if (current !== undefined) for (const arrived of sleeping) arrived.add(current);
           try {
             handler(call, bytes);
