@@ -6,7 +6,7 @@ import { describe, firstMismatch } from "./mismatch.ts";
 import type { Call, Difference, Plan, Restart } from "./plan.ts";
 import { readReplicas } from "./replicas.ts";
 import { Session } from "./session.ts";
-import { activatedAlarm, type Avoidance, avoidances } from "./upstream-defects.ts";
+import { activatedAlarm, type Avoidance, avoidances, endsWithDowngrade } from "./upstream-defects.ts";
 
 const inFlightMax = 9;
 
@@ -98,7 +98,7 @@ export class MixedRun {
   #avoidances(step: Call, { program }: Member): Set<Avoidance> {
     const { setup, demonstrates } = this.#plan;
     const situation = { ...setup, proposer: program, isAuthEnabled: this.#isAuthEnabled, alarms: this.#alarms };
-    return avoidances(step, situation, demonstrates);
+    return avoidances(step, { ...situation, endsWithDowngrade: endsWithDowngrade(this.#plan) }, demonstrates);
   }
 
   async #beginRestart({ restart, via = 0, swap = false }: Restart): Promise<void> {

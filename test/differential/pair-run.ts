@@ -9,7 +9,7 @@ import { abridged, describe, firstMismatch } from "./mismatch.ts";
 import type { Call, Difference, Plan, Restart, Step, Watch } from "./plan.ts";
 import { comparable, hasComparableCaller, withoutIdentity } from "./responses.ts";
 import { Session } from "./session.ts";
-import { avoidances, putsDeletedKey } from "./upstream-defects.ts";
+import { avoidances, endsWithDowngrade, putsDeletedKey } from "./upstream-defects.ts";
 import { WatchStream } from "./watch-stream.ts";
 
 interface Side {
@@ -69,7 +69,8 @@ export class PairRun {
     const situation = { ...setup, proposer: "upstream", isAuthEnabled: true, alarms: new Set<number>() } as const;
     const [{ session: first }] = this.#sides;
     const compactsAtRewrite = this.#rewrites.has(first.compactionRevisionOf(step));
-    if (avoidances(step, { ...situation, compactsAtRewrite }, demonstrates).has("skip")) return;
+    const planned = { compactsAtRewrite, endsWithDowngrade: endsWithDowngrade(this.#plan) };
+    if (avoidances(step, { ...situation, ...planned }, demonstrates).has("skip")) return;
     // Whether a lagging watcher is canceled, and whether an event has its previous value, depends on timing.
     if (step.call === "KV/Compact") await this.#onBoth(({ streams }) => Promise.all(streams.map(drain)));
     const send = async ({ member, session }: Side): Promise<Message> => {

@@ -4,7 +4,7 @@
  */
 import type { Release } from "../interop/upstream-etcd.ts";
 import { isSet, type Message, messageOf, messagesOf, numberOf, textOf } from "./message.ts";
-import type { Call, Mode, Program } from "./plan.ts";
+import type { Call, Mode, Plan, Program } from "./plan.ts";
 
 /** What is known when a request is sent. Requests in flight count as successful. */
 export interface Situation {
@@ -15,6 +15,7 @@ export interface Situation {
   readonly isAuthEnabled: boolean;
   /** The types of the active alarms. */
   readonly alarms: ReadonlySet<number>;
+  readonly endsWithDowngrade: boolean;
   /** Pair only: the request compacts at the revision of a transaction that {@link putsDeletedKey}. */
   readonly compactsAtRewrite?: boolean;
 }
@@ -83,6 +84,15 @@ const defects: readonly Defect[] = [
       situation.version === "3.5" && hasUnknownSortTarget(request) && rejectedByQuorate(situation),
   },
   {
+    // Before it downgrades its storage, a member looks up the version of each enum value in its WAL, and panics at an unknown one.
+    // The snapshot that a downgrade forces may hide the entry first, so no replay demonstrates this reliably.
+    name: "unknown-enum-before-downgrade",
+    avoid: ({ request }, situation) => {
+      const values = [numberOf(request, "alarm"), numberOf(messageOf(request, "perm"), "permType")];
+      return situation.endsWithDowngrade && values.some((value) => ![0, 1, 2].includes(value)) && "skip";
+    },
+  },
+  {
     // bbolt rejects the key, and every member exits, again at each restart.
     name: "long-name",
     avoid: ({ call, request }, situation) =>
@@ -139,6 +149,16 @@ const defects: readonly Defect[] = [
 export function avoidances(step: Call, situation: Situation, demonstrated: string | undefined): Set<Avoidance> {
   const applicable = defects.filter(({ name }) => name !== demonstrated);
   return new Set(applicable.map(({ avoid }) => avoid(step, situation)).filter((avoidance) => avoidance !== false));
+}
+
+export function endsWithDowngrade({ steps }: Plan): boolean {
+  const last = steps.at(-1);
+  return (
+    last !== undefined &&
+    "call" in last &&
+    last.call === "Maintenance/Downgrade" &&
+    numberOf(last.request, "action") === 1
+  );
 }
 
 /** The type of the alarm that a step activates, or 0. */
