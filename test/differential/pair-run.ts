@@ -1,4 +1,5 @@
 /** Sends every request to a quorate member and to an upstream member, and compares responses, events and state. */
+import { setTimeout as pause } from "node:timers/promises";
 import { reasons } from "../../src/wire/errors.ts";
 import { eventually } from "../support/eventually.ts";
 import { isCompacting, readBuckets } from "./buckets.ts";
@@ -73,6 +74,7 @@ export class PairRun {
     if (avoidances(step, { ...situation, ...planned }, demonstrates).has("skip")) return;
     // Whether a lagging watcher is canceled, and whether an event has its previous value, depends on timing.
     if (step.call === "KV/Compact") await this.#onBoth(({ streams }) => Promise.all(streams.map(drain)));
+    if (step.call === "Cluster/MemberAdd") await avoidEndOfSecond();
     const send = async ({ member, session }: Side): Promise<Message> => {
       const outcome = await session.send(member, step);
       if (outcome.code === noResponse) throw new Error(`${member.program} did not respond to ${step.call}`);
@@ -171,6 +173,11 @@ export class PairRun {
   #onBoth<Result>(action: (side: Side) => Promise<Result>): Promise<Result[]> {
     return Promise.all(this.#sides.map(action));
   }
+}
+
+/** A new member's ID is derived from the current second, which decides whether it equals an earlier ID. */
+async function avoidEndOfSecond(): Promise<void> {
+  while (Date.now() % 1000 >= 750) await pause(10);
 }
 
 const drain = ({ stream }: { readonly stream: WatchStream }): Promise<void> => stream.drain();
