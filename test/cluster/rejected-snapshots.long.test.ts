@@ -11,6 +11,7 @@ afterEach(() => fleet.close());
 
 const count = (name: string, text: string): number =>
   fleet.machine(name).lines.filter((line) => line.includes(text)).length;
+const writeValue = () => fleet.run(put(memberOf(fleet, "m1"), "pay", "AMOUNT-1000"));
 const flip = (text: string): void => flipBit(fleet.diskOf("m1"), "/etcd/member/snap/db", text);
 
 /** Starts a cluster with m1 as the leader. */
@@ -22,10 +23,9 @@ async function start(): Promise<void> {
   await fleet.advance(6_000);
 }
 
-/** Corrupts a value on the leader, and compacts the Raft log that an absent member needs. */
+/** Corrupts the value on the leader, and compacts the Raft log that an absent member needs. */
 async function corruptLeader(): Promise<void> {
   const leader = memberOf(fleet, "m1");
-  await fleet.run(put(leader, "pay", "AMOUNT-1000"));
   for (let number = 0; number < 110; number++) await fleet.run(put(leader, `pad-${number}`, "x".repeat(1_000)));
   await fleet.advance(300);
   flip("AMOUNT-1000");
@@ -38,6 +38,7 @@ test("a learner stops the leader from sending, is reported by doctor, and accept
   fleet.internet.cut(leaderHost, learnerHost);
   // The leader does not compact its Raft log for 30 s after it has sent the first snapshot.
   await fleet.advance(31_000);
+  await writeValue();
   await corruptLeader();
   fleet.internet.heal(leaderHost, learnerHost);
   await fleet.advance(70_000);
@@ -54,6 +55,9 @@ test("a learner stops the leader from sending, is reported by doctor, and accept
 
 test("a voter reads few snapshots, keeps the leader in office, and recovers within 30 s of the cause", async () => {
   await start();
+  // A voter installs a tied snapshot unless its own rows contradict it.
+  await writeValue();
+  await fleet.advance(300);
   fleet.kill("m2");
   await corruptLeader();
   const started = fleet.restart("m2");
