@@ -52,6 +52,7 @@ export function runSync(
     ...(cwd === undefined ? {} : { cwd }),
   });
   if (result.error !== undefined) throw result.error;
+  if (result.signal !== null) console.warn(`${command} was killed by ${result.signal}; its output: ${result.stdout}`);
   return { code: result.status, stdout: result.stdout, stderr: result.stderr };
 }
 
