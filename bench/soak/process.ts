@@ -1,5 +1,5 @@
 /** A member or the proxy of a soak run, with `probe.ts` in its process. */
-import { readdirSync, readFileSync, statSync } from "node:fs";
+import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import http from "node:http";
 import https from "node:https";
 import { join } from "node:path";
@@ -128,6 +128,8 @@ export class SoakProcess {
   #recordPeak(): void {
     const { residentPeakBytes, residentBytes, anonymousBytes } = usageOf(this.#process.pid);
     this.peakBytes = Math.max(this.peakBytes, residentPeakBytes - (residentBytes - anonymousBytes));
+    // Resets the kernel's peak. Otherwise file pages that are reclaimed later would count as anonymous.
+    writeFileSync(`/proc/${this.#process.pid}/clear_refs`, "5");
   }
 
   #cpuSeconds(): number {
