@@ -1,7 +1,7 @@
 /** The parts of the public surface that the compiler knows. Unlike a sample run, types include the fields of rare outcomes. */
 import { readFileSync } from "node:fs";
 import { join, relative } from "node:path";
-import { isCallExpression, type Node } from "typescript/unstable/ast";
+import { isBinaryExpression, isCallExpression, type Node } from "typescript/unstable/ast";
 import { API, type Project, SymbolFlags, TypeFlags } from "typescript/unstable/sync";
 import { jsonShapes, newWatchShape } from "../../../src/cli/etcdctl/printers/json-shapes.ts";
 import type { Shape } from "../../../src/cli/shared/go-json.ts";
@@ -46,6 +46,8 @@ export function jsonOutput(): Facts {
     for (const path of sourceFiles(commandsFolder, ".ts")) {
       const command = relative(commandsFolder, path).replace(/([/-](command|run))?\.ts$/, "");
       const visit = (node: Node): void => {
+        // JSON that is only compared is not output.
+        if (isBinaryExpression(node) && node.operatorToken.getText() === "===") return;
         if (isCallExpression(node) && /^(JSON\.stringify|jsonText)$/.test(node.expression.getText())) {
           const type = checker.getTypeAtLocation(node.arguments[0])!;
           if ((type.flags & (TypeFlags.StringLike | TypeFlags.Unknown)) === 0) shapes.add(command, type);
