@@ -107,9 +107,9 @@ export class GrpcServer {
   constructor(options: GrpcServerOptions) {
     this.budget = new ClientBudget(options.clock, options.maxHeldBytes ?? defaultMaxHeldBytes);
     this.budget.onEvicted = options.onEvicted;
-    const { limitBytes } = this.budget;
+    const { baseBytes } = this.budget;
     const connectionWindow = Math.min(
-      Math.max(Math.floor(limitBytes / 32), connectionWindowMin),
+      Math.max(Math.floor(baseBytes / 32), connectionWindowMin),
       defaultLimits.connectionWindow,
     );
     const limits: Http2Limits = { ...defaultLimits, connectionWindow, ...options.limits };
@@ -126,7 +126,7 @@ export class GrpcServer {
           ? limits
           : { ...limits, maxConcurrentStreams: options.maxConcurrentStreams },
       inputBudget: new InputBudget(options.clock),
-      pool: new BufferPool(limitBytes / 32),
+      pool: new BufferPool(baseBytes / 32),
       flushQueue: new FlushQueue(),
       sending: { budget: this.budget, lastRequestMs: -Infinity },
       deadlines: new DeadlineQueue(options.clock),

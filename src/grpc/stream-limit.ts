@@ -17,7 +17,7 @@ const streamBytes = 2048;
 export function* limitStreams(all: Iterable<ServerConnection>, budget: ClientBudget, meter: WorkMeter): Steps<void> {
   const connections = [...all].filter(({ session }) => !session.closing);
   const count = connections.reduce((sum, { session }) => sum + session.streamCount, 0);
-  let excess = count - budget.limitBytes / streamBytes;
+  let excess = count - budget.baseBytes / streamBytes;
   if (excess <= 0) return;
   connections.sort((a, b) => b.session.streamCount - a.session.streamCount);
   for (const connection of connections) {

@@ -77,3 +77,29 @@ test("a paused call is not evicted from a budget that others fill, if nobody wai
   await clock.advanceAsync(20_000);
   expect([...evicted]).toEqual([]);
 });
+
+test.each([512, 1024, 6000])("a budget of %i MiB grants a burst of requests 16 MiB at a time", (limitMiB) => {
+  const budget = new ClientBudget(new ManualClock(), limitMiB * MiB);
+  for (let count = 0; count < 100; count++) {
+    const holder = {
+      remote: { host: "127.0.0.1", port: 1 },
+      tls: undefined,
+      path: "put",
+      heldBytes: 0,
+      queuedBytes: 0,
+      takeProgress: () => Infinity,
+      terminate: () => undefined,
+    };
+    budget.reserve(holder, "request", MiB, () => undefined);
+  }
+  expect([budget.bytes / MiB, budget.waitingCount]).toEqual([16, 84]);
+});
+
+test.each([512, 1024, 65_536])("a budget of %i MiB holds no more objects on the heap than one of 512", (limitMiB) => {
+  const budget = new ClientBudget(new ManualClock(), limitMiB * MiB);
+  const chunk = new Uint8Array(5);
+  budget.retain(chunk);
+  expect([budget.limitBytes / budget.bytes, budget.baseBytes]).toEqual([2 ** 22, 512 * MiB]);
+  budget.release(chunk);
+  expect(budget.bytes).toBe(0);
+});

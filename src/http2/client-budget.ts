@@ -8,7 +8,17 @@ import type { Steps } from "../base/steps.ts";
 import type { Clock, Timer } from "../platform/clock.ts";
 import { type Slicer, slicerOf } from "../platform/slicer.ts";
 import { EvictionQueue } from "./eviction-queue.ts";
-import { checkPeriodMs, type Holder, holderUnits, isReserved, levels, reserveBytes, stallMs } from "./holder.ts";
+import {
+  baseBytesOf,
+  checkPeriodMs,
+  guaranteedBytesOf,
+  type Holder,
+  holderUnits,
+  isReserved,
+  levels,
+  reserveBytes,
+  stallMs,
+} from "./holder.ts";
 import type { Direction } from "./memory-queue.ts";
 import { Reservations } from "./reservations.ts";
 
@@ -45,16 +55,20 @@ const backpressureBacklogBytesMax = 64 * 1024;
 /** A chunk of at least this size is charged once, however many queues contain it. */
 export const sharedChunkBytesMin = 4096;
 /** The heap size of an empty chunk. */
-const chunkBytesMin = 128;
+const emptyChunkBytes = 128;
 
 export class ClientBudget {
   readonly limitBytes: number;
+  /** @see baseBytesOf */
+  readonly baseBytes: number;
   bytes = 0;
   readonly evictions: Record<EvictionReason, number> = { memory: 0, database: 0, streams: 0 };
   onEvicted: EvictionListener | undefined;
   readonly #clock: Clock;
   readonly #slicer: Slicer;
   readonly #ceilingBytes: number;
+  /** The least that a chunk is charged. It grows with the budget, so that the number of chunks does not. */
+  readonly #chunkBytesMin: number;
   readonly #reservations: Reservations;
   readonly #accounts = new Map<Holder, Account>();
   readonly #sessionTotals = new WeakMap<object, Account["total"]>();
@@ -73,6 +87,8 @@ export class ClientBudget {
     this.#clock = clock;
     this.#slicer = slicerOf(clock);
     this.limitBytes = limitBytes;
+    this.baseBytes = baseBytesOf(limitBytes);
+    this.#chunkBytesMin = Math.floor((emptyChunkBytes * limitBytes) / this.baseBytes);
     this.#ceilingBytes = limitBytes + Math.min(limitBytes / 2, slackBytesMax);
     this.#reservations = new Reservations(this.#slicer, {
       limitBytes,
@@ -137,7 +153,7 @@ export class ClientBudget {
       this.#references.set(chunk, references + 1);
       if (references > 0) return;
     }
-    this.bytes += Math.max(chunk.length, chunkBytesMin);
+    this.bytes += Math.max(chunk.length, this.#chunkBytesMin);
   }
 
   release(chunk: Uint8Array): void {
@@ -146,7 +162,7 @@ export class ClientBudget {
       if (references > 1) return void this.#references.set(chunk, references - 1);
       this.#references.delete(chunk);
     }
-    this.bytes -= Math.max(chunk.length, chunkBytesMin);
+    this.bytes -= Math.max(chunk.length, this.#chunkBytesMin);
     this.#reservations.wake();
   }
 
@@ -284,7 +300,7 @@ export class ClientBudget {
 
   *#evictStalled(stalled: readonly Holder[]): Steps<void> {
     let stalledBytes = stalled.reduce((sum, holder) => sum + this.#sizeOf(holder), 0);
-    const harmlessBytes = this.limitBytes * (this.waitingCount > 0 ? levels.guaranteed : levels.step);
+    const harmlessBytes = this.waitingCount > 0 ? guaranteedBytesOf(this.limitBytes) : this.limitBytes * levels.step;
     const isCritical = this.#exceeds(levels.critical + this.#reservations.forcedBytes / this.limitBytes);
     const queue = this.#ranked(stalled.filter((holder) => this.#mayEvict(holder, isCritical)));
     for (let holder = queue.take(); holder !== undefined && this.#exceeds(levels.shared); holder = queue.take()) {

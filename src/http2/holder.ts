@@ -5,8 +5,6 @@ import type { Share } from "../platform/slicer.ts";
 
 /** Shares of the client budget. */
 export const levels = {
-  /** Each queue may hold this much at any level. Stalled holders that have less together block nothing. */
-  guaranteed: 1 / 32,
   /** The most that the recent grants of a queue may hold. */
   step: 1 / 8,
   /** Watch backlogs are limited above it. */
@@ -20,6 +18,22 @@ export const levels = {
   /** Watchers without a backlog wait too. */
   critical: 7 / 8,
 } as const;
+
+/**
+ * The part of a budget that sizes what must not grow with the machine. Streams, handshakes and chunks are objects on V8's heap,
+ * which has a ceiling of its own. Pooled buffers are not charged.
+ */
+export function baseBytesOf(limitBytes: number): number {
+  return Math.min(limitBytes, 512 * 1024 * 1024);
+}
+
+/**
+ * Each queue may hold this much at any level. Stalled holders that have less together block nothing.
+ * It is at most 16 MiB, because grants within it do not wait for a step, and so are not paced.
+ */
+export function guaranteedBytesOf(limitBytes: number): number {
+  return baseBytesOf(limitBytes) / 32;
+}
 
 export const checkPeriodMs = 100;
 /** A holder is stalled when its client has moved less than {@link reserveBytes} in this time. */

@@ -1,5 +1,5 @@
 /** The reservations of one kind of message: what they hold, and which of the waiting ones is next. */
-import { type Holder, levels, reserveBytes } from "./holder.ts";
+import { guaranteedBytesOf, type Holder, levels, reserveBytes } from "./holder.ts";
 
 export type Direction = "request" | "response";
 
@@ -79,14 +79,14 @@ export class MemoryQueue {
 
   /** Its clients are slow to use their grants, so the waiting ones may have stopped too. */
   get isSlow(): boolean {
-    return this.grantedBytes - this.#recentBytes >= this.#memory.limitBytes * levels.guaranteed;
+    return this.grantedBytes - this.#recentBytes >= guaranteedBytesOf(this.#memory.limitBytes);
   }
 
   /** @param flowBytes - what the connection holds in this queue. */
   hasRoom(flowBytes: number): boolean {
     const { limitBytes } = this.#memory;
     if (this.messageBytesMax === reserveBytes && flowBytes < reserveBytes) return true;
-    if (this.grantedBytes < limitBytes * levels.guaranteed) return true;
+    if (this.grantedBytes < guaranteedBytesOf(limitBytes)) return true;
     if (this.#recentBytes >= Math.min(limitBytes * levels.step, stepBytesMax)) return false;
     // Only a response releases its request, so it has room that further requests cannot take.
     const firstLevel = this.heldRequests > 0 ? levels.releasing : levels.full;

@@ -3,7 +3,7 @@
  * client arrives, so its granted requests never release their memory. The waiting ones must then be admitted or refused.
  */
 import type { Steps, WorkMeter } from "../base/steps.ts";
-import { checkPeriodMs, type Holder, holderUnits, levels, stallMs } from "./holder.ts";
+import { checkPeriodMs, guaranteedBytesOf, type Holder, holderUnits, stallMs } from "./holder.ts";
 import type { Flow, Memory, MemoryQueue, Reservation } from "./memory-queue.ts";
 
 export interface RequestMemory extends Memory {
@@ -81,7 +81,7 @@ export class ProxyDeadlocks {
     );
     [this.#previous, this.#samples] = [this.#samples, new Map()];
     for (const [flow, { holder }] of blocked) this.#recovering.set(flow, holder);
-    const mostBytes = Math.max(sumOf(this.#queues) / 2, this.#memory.limitBytes * levels.guaranteed);
+    const mostBytes = Math.max(sumOf(this.#queues) / 2, guaranteedBytesOf(this.#memory.limitBytes));
     this.#admitsAll = sumOf([...this.#recovering.keys()]) >= mostBytes;
     const flows = blocked.flatMap(([, { holder }]) => this.#queues.map((queue) => queue.flowOf(holder)));
     this.#withoutAdmissionMs = flows.some(({ waiters }) => waiters.size > 0)

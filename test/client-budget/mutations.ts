@@ -12,7 +12,7 @@ type Row = [rule: string, seed: number, from: string, to: string];
 const rowsByFile: Record<string, Row[]> = {
   "http2/memory-queue.ts": [
     ["small responses pass", 19493, "flowBytes < reserveBytes", "false"],
-    ["guaranteed share", 38, "this.grantedBytes < limitBytes * levels.guaranteed", "false"],
+    ["guaranteed share", 38, "this.grantedBytes < guaranteedBytesOf(limitBytes)", "false"],
     ["grants in steps", 2116, "Math.min(limitBytes * levels.step, stepBytesMax)", "Infinity"],
     ["connection level", 428, "levels.shared", "levels.full"],
     ["full level", 38, "this.#memory.usedBytes() < limitBytes", "0 < limitBytes"],

@@ -22,7 +22,7 @@ import { PendingConnections } from "./pending-connections.ts";
 
 /** Maximum number of connections that wait for the member to become ready; further ones are closed immediately. */
 const waitingConnectionsMax = 4096;
-/** A listener may have one TLS handshake in progress for this many bytes of the client budget. */
+/** A listener may have one TLS handshake in progress for this many bytes of the client budget's base. */
 const budgetBytesPerHandshake = 32 * 1024;
 
 /** A port cannot be bound. The message matches Go's. */
@@ -107,7 +107,7 @@ export class Listeners {
         tls: schemes.has(true) ? tls : undefined,
         acceptsPlaintext: schemes.has(false),
         limiter: this.#limiter,
-        handshakesMax: () => Math.floor((this.#service?.grpc?.budget.limitBytes ?? 0) / budgetBytesPerHandshake),
+        handshakesMax: () => Math.floor((this.#service?.grpc?.budget.baseBytes ?? 0) / budgetBytesPerHandshake),
         reusesPort: this.#reusesPort,
       });
       this.#listeners.set(listener, schemes);

@@ -31,6 +31,9 @@ const shares = {
   garbageBytes: { divisor: 12, min: 8, max: 128, unlimited: 32 },
 } as const;
 
+/** These parts grow beyond their share, to a quarter of the limit or of the machine. */
+const growing = { parts: ["proposalBytes", "clientBytes"], divisor: 4 };
+
 /** The row cache gets a quarter of what the limit has beyond `after`, or without a limit a small part of the machine. */
 const rowCache = { after: 448, divisor: 4, machineDivisor: 128, min: 1, max: 8192 } as const;
 
@@ -38,9 +41,10 @@ export type MemoryBudget = { readonly [Part in keyof typeof shares | "rowCacheBy
 
 /** The rest of the limit is left for the key index, leases and watchers, whose size depends on the data. */
 export function memoryBudget(limitBytes: number | undefined, machineBytes = 0): MemoryBudget {
+  const grown = Math.floor(Math.min(limitBytes ?? machineBytes, machineBytes || Infinity) / growing.divisor / MiB);
   const parts = Object.entries(shares).map(([name, { divisor, min, max, unlimited }]) => {
     const share = limitBytes === undefined ? unlimited : Math.floor((limitBytes - runtimeBytes) / divisor / MiB);
-    return [name, Math.min(Math.max(share, min), max) * MiB];
+    return [name, Math.max(Math.min(share, max), min, growing.parts.includes(name) ? grown : 0) * MiB];
   });
   return { ...Object.fromEntries(parts), rowCacheBytes: rowCacheBytes(limitBytes, machineBytes) } as MemoryBudget;
 }

@@ -3,7 +3,7 @@
  *
  * @see etcd server/etcdmain/grpc_proxy.go
  */
-import { hostname } from "node:os";
+import { hostname, totalmem } from "node:os";
 import { messageOf } from "../../../base/errors.ts";
 import type { ChannelOptions, ClientSecurity } from "../../../client/channel.ts";
 import { Client } from "../../../client/tools/client.ts";
@@ -106,7 +106,7 @@ async function serve(given: FlagSet, platform: Platform): Promise<void> {
   const grpc = new GrpcServer({
     clock: platform.clock,
     maxReceiveBytes,
-    maxHeldBytes: memoryBudget(proxyMemoryLimit().bytes).clientBytes,
+    maxHeldBytes: memoryBudget(proxyMemoryLimit().bytes, totalmem()).clientBytes,
     onEvicted: evictionLog(log.withCaller("grpc/eviction-log.ts"), platform.clock),
     maxConcurrentStreams: Math.min(Number(given.integer("max-concurrent-streams")), 0xffff_ffff),
     keepaliveMinTimeMs: given.duration("grpc-keepalive-min-time"),

@@ -40,7 +40,7 @@ export function checkClientBudget(observation: Observation): Draft[] {
         reconfigureStep(
           observation,
           "a higher --quorate-memory-limit",
-          "Helps only if the clients are healthy and the limit is below 2 GiB. The container or machine must have that memory.",
+          "Helps only if the clients are healthy. Calls get half of a limit up to 1 GiB, 512 MiB up to 2 GiB, and a quarter of a higher limit or, without one, of the machine. The container or machine must have that memory.",
         ),
       ],
     },
