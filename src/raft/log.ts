@@ -38,6 +38,8 @@ export class RaftLog {
   readonly #logger: RaftLogger;
   #applyingBytes = 0;
   #applyingPaused = false;
+  /** Committed entries through this index may be applied although they are unstable. */
+  #aheadIndex = 0;
 
   constructor(storage: Storage, logger: RaftLogger, applyingBytesMax: number) {
     const firstIndex = storage.firstIndex();
@@ -229,8 +231,24 @@ export class RaftLog {
     verify(this.#checkIndexes);
   }
 
+  /** The last committed entry that is durable locally; 0 while a snapshot is not. */
+  get stableCommitted(): number {
+    return this.unstable.snapshot === undefined ? Math.min(this.committed, this.unstable.offset - 1) : 0;
+  }
+
+  /** @see RawNode.applyAhead */
+  applyAhead(allows: (entry: Entry) => boolean): number {
+    const { offset, offsetInProgress, snapshot } = this.unstable;
+    if (snapshot !== undefined) return this.#aheadIndex;
+    const entries = this.unstable.borrow();
+    const last = Math.min(this.committed, offsetInProgress - 1);
+    let index = Math.max(this.#aheadIndex + 1, offset);
+    while (index <= last && allows(entries[index - offset])) this.#aheadIndex = index++;
+    return this.#aheadIndex;
+  }
+
   #maxAppliable(allowUnstable: boolean): number {
-    return allowUnstable ? this.committed : Math.min(this.committed, this.unstable.offset - 1);
+    return allowUnstable ? this.committed : Math.max(this.stableCommitted, this.#aheadIndex);
   }
 
   // -------------------------------------------------------------------------------------------------------- reading

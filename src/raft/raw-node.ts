@@ -102,6 +102,19 @@ export class RawNode {
     return this.#raft.log.committed;
   }
 
+  /** @see RaftLog.stableCommitted */
+  get stableCommitted(): number {
+    return this.#raft.log.stableCommitted;
+  }
+
+  /**
+   * Lets the next Ready emit committed entries that are still being written, up to the first that `allows` rejects. Not in
+   * etcd-io/raft. @returns the last index that was ever allowed, or 0.
+   */
+  applyAhead(allows: (entry: Entry) => boolean): number {
+    return this.#raft.log.applyAhead(allows);
+  }
+
   /** The entries from `index` on, committed or not, up to `bytesMax`. `index` must be after the last snapshot. */
   entriesFrom(index: number, bytesMax = Infinity): readonly Entry[] {
     const entries = this.#raft.log.entries(index, bytesMax);

@@ -141,6 +141,7 @@ export class EtcdMember implements Member {
       memberId,
       storage,
       backend,
+      wal: bootstrapped.wal,
       applied,
       lifecycle,
       scheduler,
@@ -182,10 +183,11 @@ export class EtcdMember implements Member {
     });
     const install = new SnapshotInstall({ base, state, snapshotter, peers, publication });
     this.#loop = new RaftLoop({ base, entries, peers, leadership, snapshotter, dataDir, snapshots: install });
+    dataDir.isWalStalled = () => this.#loop.diskStall.isStalled && consensus.ahead.lead > 0;
     this.dataDir = dataDir;
     this.lifecycle = lifecycle;
     this.integrity = cluster.integrity;
-    this.raft = new RaftView(consensus.node, applied, membership);
+    this.raft = new RaftView(consensus.node, consensus.ahead, applied, membership);
     this.#base = base;
     this.#consensus = consensus;
     this.#leaseIds = RequestIds.fromTime(memberId, clock.now());

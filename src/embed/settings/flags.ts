@@ -134,6 +134,12 @@ export const flags = {
     false,
     "Logs a warning and locks nothing, because quorate does not memory-map the database.",
   ),
+  "quorate-apply-ahead": flag(
+    "Member",
+    bool,
+    false,
+    "Apply committed entries before they are in this member's WAL, so that its slow or stalled disk delays no client. Set it on every member.",
+  ),
   "quorate-fair-scheduling": flag(
     "Member",
     bool,

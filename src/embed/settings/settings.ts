@@ -238,6 +238,7 @@ function toMemberConfig(values: FlagValues, gates: GateValues, memoryLimit: Memo
     leaseCheckpointPersist: gates.LeaseCheckpointPersist,
     fastLeaseKeepAlive: gates.FastLeaseKeepAlive,
     priorityRequest: gates.PriorityRequest,
+    applyAhead: values["quorate-apply-ahead"],
     fairScheduling: values["quorate-fair-scheduling"],
     warningApplyDurationMs: values["warning-apply-duration"],
     warningUnaryRequestDurationMs: values["warning-unary-request-duration"] || 300,

@@ -184,7 +184,7 @@ function registerRaftMetrics(registry: MetricsRegistry, member: Member): void {
   );
   registry.gauge(
     "quorate_server_data_dir_problem",
-    "1 while the member is unhealthy because its files are displaced, unreadable or unpurged.",
+    "1 while the member is unhealthy because its files are displaced, unreadable or unpurged, or because it applies ahead of a stalled WAL.",
     () => (member.dataDir.problem === undefined ? [] : [{ value: 1, labels: { problem: member.dataDir.problem } }]),
   );
   registry.gauge(
@@ -216,6 +216,11 @@ function registerRaftMetrics(registry: MetricsRegistry, member: Member): void {
     "quorate_server_disk_wait_seconds",
     "For how long no pending WAL write has completed, or the database has blocked a full apply backlog; otherwise 0.",
     () => member.counters.diskWaitMs / 1000,
+  );
+  registry.gauge(
+    "quorate_server_applied_ahead_entries",
+    "The number of applied entries that are not in this member's WAL yet. Always 0 without --quorate-apply-ahead.",
+    () => member.raft.appliedIndex - member.raft.durableIndex,
   );
   registry.counter(
     "quorate_server_disk_stalls_total",

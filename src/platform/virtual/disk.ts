@@ -35,6 +35,7 @@ export class VirtualDisk implements Disk {
   onBlockingRead: ((path: string) => void) | undefined;
   readonly #generation: number;
   #stalled: (() => void)[] = [];
+  #stalledDirectory: string | undefined;
 
   constructor(drive: VirtualDrive, clock: Clock) {
     this.drive = drive;
@@ -213,9 +214,15 @@ export class VirtualDisk implements Disk {
     directory.commitTo(end);
   }
 
+  /** Like {@link DiskTimes.isSyncStalled}, for the files of one volume. */
+  stallSyncsBelow(directory: string): void {
+    this.#stalledDirectory = `${directory}/`;
+  }
+
   /** Ends the stall. The waiting fsyncs complete in order. */
   resumeSyncs(): void {
     this.times.isSyncStalled = false;
+    this.#stalledDirectory = undefined;
     for (const resume of this.#stalled.splice(0)) resume();
   }
 
@@ -241,8 +248,10 @@ export class VirtualDisk implements Disk {
     });
   }
 
-  async afterSync(action: () => void): Promise<void> {
-    if (this.times.isSyncStalled) await new Promise<void>((resolve) => this.#stalled.push(resolve));
+  async afterSync(action: () => void, path = ""): Promise<void> {
+    const isOnStalledVolume = this.#stalledDirectory !== undefined && path.startsWith(this.#stalledDirectory);
+    if (this.times.isSyncStalled || isOnStalledVolume)
+      await new Promise<void>((resolve) => this.#stalled.push(resolve));
     await this.after(this.times.syncMs, action);
   }
 
@@ -327,7 +336,7 @@ class VirtualFile implements DiskFile {
       const file = this.#file();
       const end = file.committed + file.pending.length;
       this.#disk.drive.perform("sync", this.path, () => undefined);
-      return this.#disk.afterSync(() => file.commitTo(end));
+      return this.#disk.afterSync(() => file.commitTo(end), this.path);
     });
   }
 

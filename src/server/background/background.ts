@@ -55,6 +55,7 @@ export class Background {
       membership,
       consistentIndex,
       applied,
+      ahead: consensus.ahead,
       failpoints,
       heldIndex: () => snapshotSource.heldIndex,
       hasSnapshotReceiver: () => snapshotSource.hasReceiver,

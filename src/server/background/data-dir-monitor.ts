@@ -31,6 +31,8 @@ interface Displacement {
 export class DataDirMonitor implements DataDirStatus {
   /** Set by the owner of the purge. */
   isPurgeFailing = false;
+  /** Whether the member serves entries that its stalled WAL lacks. Without apply-ahead, its reads fail instead. */
+  isWalStalled = (): boolean => false;
   readonly #base: MemberContext;
   readonly #log: Logger;
   #displacement: Displacement | undefined;
@@ -47,6 +49,7 @@ export class DataDirMonitor implements DataDirStatus {
   get problem(): DataDirProblem | undefined {
     if (this.#displacement !== undefined) return "displaced";
     if (this.#isUnreadable) return "unreadable";
+    if (this.isWalStalled()) return "stalled";
     return this.isPurgeFailing ? "unpurged" : undefined;
   }
 

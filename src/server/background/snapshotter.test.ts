@@ -45,6 +45,11 @@ function createSnapshotter(dataBytes: number, { heldIndex = Infinity, memory = m
     savedSnapshot: { index: 0, term: 0 },
     skippedBytes: 0,
     applied,
+    ahead: {
+      get durableIndex() {
+        return applied.index;
+      },
+    },
     backend: { commit: () => Promise.resolve() },
     wal: {
       saveSnapshot: (_: unknown, done: () => void) => done(),

@@ -30,6 +30,7 @@ import { SnapMetrics } from "../../storage/snap/snap-metrics.ts";
 import type { Wal } from "../../storage/wal/wal.ts";
 import type { Snapshot } from "../../wire/raft/types.ts";
 import type { Applied } from "../consensus/applied.ts";
+import type { ApplyAhead } from "../consensus/apply-ahead.ts";
 import type { ConsistentIndex } from "../apply/consistent-index.ts";
 import type { MemberConfig } from "../contract/config.ts";
 import type { Bootstrapped, DataDir } from "../contract/bootstrapped.ts";
@@ -65,6 +66,7 @@ export interface SnapshotterParts {
   readonly membership: Membership;
   readonly consistentIndex: ConsistentIndex;
   readonly applied: Applied;
+  readonly ahead: Pick<ApplyAhead, "durableIndex">;
   /** Followers that receive a snapshot need the in-memory log after this index. Infinity if there are none. */
   readonly heldIndex: () => number;
   readonly hasSnapshotReceiver: () => boolean;
@@ -120,13 +122,13 @@ export class Snapshotter {
     this.#diskBytes = this.#memoryBytes = this.#parts.storage.appendedBytes;
   }
 
-  /** Call after entries were applied, between two entries. */
+  /** Call after entries were applied or applied entries have reached the WAL, between two entries. Only those in the WAL count. */
   afterApply(): void {
-    const { index: appliedIndex } = this.#parts.applied;
-    this.#parts.storage.archive(appliedIndex);
+    const { storage, applied, ahead, membership, config } = this.#parts;
+    const appliedIndex = ahead.durableIndex;
+    storage.archive(appliedIndex);
     // While entries from before the last stop are replayed, the membership in the backend is newer than the index.
-    if (appliedIndex < this.#parts.consistentIndex.index) return;
-    const { storage, applied, membership, config } = this.#parts;
+    if (applied.index < this.#parts.consistentIndex.index || appliedIndex < this.#memoryIndex) return;
     const { appendedBytes } = storage;
     const isDue =
       appliedIndex - this.#diskIndex > config.snapshotCount ||

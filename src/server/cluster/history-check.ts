@@ -58,7 +58,7 @@ export class HistoryCheck {
     this.#parts = parts;
     this.#logger = log.withCaller("server/cluster/history-check.ts");
     this.#memberId = bootstrapped.memberId;
-    this.log = new LogHistory(bootstrapped.storage, applied, bootstrapped);
+    this.log = new LogHistory(bootstrapped.storage, applied, bootstrapped, parts.base.consensus.ahead);
     this.comparison = new StateComparison(parts);
     this.gate = new PeerGate({
       clock: platform.clock,

@@ -8,6 +8,7 @@ import type { MemoryStorage } from "../../raft/memory-storage.ts";
 import { type Entry, EntryType, type Message, MessageType } from "../../wire/raft/types.ts";
 import { decodeEntryRequest, shortEntryBytesMax } from "../apply/entry-request.ts";
 import type { Applied } from "../consensus/applied.ts";
+import type { ApplyAhead } from "../consensus/apply-ahead.ts";
 import type { Bootstrapped } from "../contract/bootstrapped.ts";
 
 /** The term of a bootstrapped or restored log. Every leader has a higher term. */
@@ -26,15 +27,18 @@ export function checksumOf({ term, data }: Entry): number | undefined {
 }
 
 type Restart = Pick<Bootstrapped, "savedSnapshot" | "skipped">;
+type Ahead = Pick<ApplyAhead, "durableIndex">;
 
 export class LogHistory {
   readonly #storage: MemoryStorage;
   readonly #applied: Pick<Applied, "index" | "term">;
   readonly #commitAtStart: number;
   readonly #restart: Restart | undefined;
+  readonly #ahead: Ahead | undefined;
 
   /** @param restart - the entries before `storage` that were not loaded. */
-  constructor(storage: MemoryStorage, applied: Pick<Applied, "index" | "term">, restart?: Restart) {
+  constructor(storage: MemoryStorage, applied: Pick<Applied, "index" | "term">, restart?: Restart, ahead?: Ahead) {
+    this.#ahead = ahead;
     this.#restart = restart;
     this.#storage = storage;
     this.#applied = applied;
@@ -53,6 +57,8 @@ export class LogHistory {
   /** The stored entries up to this index are committed. */
   get committed(): number {
     const { index, term } = this.#applied;
+    const durableIndex = this.#ahead?.durableIndex ?? index;
+    if (durableIndex < index) return Math.max(durableIndex, this.#commitAtStart);
     // While a snapshot is installed, the log in memory still holds entries that were never committed.
     return this.isReplayed && this.#storage.term(index) === term ? index : this.#commitAtStart;
   }

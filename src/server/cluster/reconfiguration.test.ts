@@ -56,6 +56,7 @@ function clusterOf(letters: string, { strict = true, isLeader = true } = {}) {
     node: {
       id: 1n,
       isLeader,
+      committed: 0,
       status: () => ({
         progress: new Map(ids.map((id) => [id, { match: id === 1n ? leaderMatch : matchOf(id) }])),
       }),

@@ -40,6 +40,7 @@ const thisMember: Requester = { call: noCall, authorize: () => Promise.resolve()
 export interface RaftMembers {
   readonly id: bigint;
   readonly isLeader: boolean;
+  readonly committed: number;
   /** On the leader, the progress of all members; empty on other members. */
   status(): { readonly progress: ReadonlyMap<bigint, Pick<Progress, "match">> };
 }
@@ -229,7 +230,8 @@ export class Reconfiguration implements MembershipChanges {
     const { progress } = node.status();
     const learner = progress.get(id);
     if (learner === undefined) throw new EtcdError("memberNotFound");
-    const readyRatio = learner.match / (progress.get(node.id)?.match ?? 1);
+    // The leader's own match index does not advance while its disk stalls.
+    const readyRatio = learner.match / Math.max(progress.get(node.id)?.match ?? 1, node.committed);
     if (readyRatio < LEARNER_READY_RATIO) {
       log.error("rejecting promote learner: learner is not ready", {
         "learner-ready-percent": readyRatio,

@@ -64,6 +64,10 @@ export class ApplyQueue {
     this.#slicer = slicerOf(parts.clock);
   }
 
+  get isEmpty(): boolean {
+    return this.#applying.length === 0;
+  }
+
   get waitsForDisk(): boolean {
     return this.#waitsForCapacity || this.#wait?.isDone === false;
   }

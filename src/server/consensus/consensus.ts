@@ -15,6 +15,7 @@ import type { RawNode } from "../../raft/raw-node.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
+import type { Wal } from "../../storage/wal/wal.ts";
 import { EtcdError, type ReasonName } from "../../wire/errors.ts";
 import type { RequestKind } from "../../wire/hot/raft-request.ts";
 import {
@@ -29,6 +30,7 @@ import { type MemberConfig, requestTimeoutMs } from "../contract/config.ts";
 import type { MemberLifecycle } from "../contract/lifecycle.ts";
 import type { ProposalCallback, ReadCallback, ReadTimeout, RequestOwner } from "../contract/member.ts";
 import type { Applied } from "./applied.ts";
+import { ApplyAhead } from "./apply-ahead.ts";
 import { HeldProposals } from "./held-proposals.ts";
 import { RequestIds } from "./ids.ts";
 import { LeaderLease } from "./leader-lease.ts";
@@ -55,6 +57,7 @@ export interface ConsensusParts {
   readonly memberId: bigint;
   readonly storage: MemoryStorage;
   readonly backend: Pick<Backend, "bufferCapacity" | "drained">;
+  readonly wal: Pick<Wal, "synced">;
   readonly applied: Applied;
   readonly lifecycle: MemberLifecycle;
   readonly scheduler: ReadyScheduler;
@@ -66,6 +69,7 @@ export class Consensus {
   readonly proposals: Proposals;
   readonly reads: ReadIndex;
   readonly backlog: LogBacklog;
+  readonly ahead: ApplyAhead;
   readonly leaderLoss: LeaderLoss;
   /** Limits the bytes of proposals in flight. Its owner schedules a cycle when the limit rises. */
   admitProposals: (queuedMs: number) => number = () => Infinity;
@@ -98,6 +102,7 @@ export class Consensus {
       bytesMax: config.memory.raftLogBytes,
       isApplying: () => !this.isCaughtUp,
     });
+    this.ahead = new ApplyAhead({ ...parts, node: this.node, backlog: this.backlog });
     this.#heldProposals = new HeldProposals({
       memoryBytesMax: config.memory.proposalBytes,
       timeoutMs,

@@ -11,6 +11,9 @@
  * The same happens, a few election timeouts later, if the database keeps entries from being applied and they have filled the log
  * backlog, since a leader then accepts no proposals.
  *
+ * A leader that applies ahead of its WAL blocks nobody, and its successor would send it no entries until its disk recovers. It
+ * therefore keeps leadership for a limited time, while it applies, is not near its bound, and no follower needs its snapshot.
+ *
  * If the peers cannot form a quorum, the member remains the leader: no other leader could commit, and this one still
  * serves reads. Safety is unaffected, because the leader counts itself toward a quorum only for durable entries.
  *
@@ -25,6 +28,8 @@ import type { DiskStallCounters } from "../contract/member.ts";
 
 /** In election timeouts. A large commit may take longer than one, on all members at once. */
 const blockedTimeoutsMax = 4;
+/** In election timeouts. The leader's backups and other background work wait for its disk meanwhile. */
+const aheadTimeoutsMax = 60;
 
 export interface DiskStallParts {
   readonly node: Pick<RawNode, "id" | "isLeader" | "status" | "transferLeader" | "resign" | "holdCampaigns">;
@@ -35,9 +40,24 @@ export interface DiskStallParts {
   readonly saves: { readonly savesInFlight: number; readonly savesFinished: number };
   /** The applied index, if the log backlog is full and applying waits for the database. */
   readonly blockedAt: () => number | undefined;
+  /** The applied index, if a committed entry is not applied. */
+  readonly applyingAt: () => number | undefined;
+  /** @see ApplyAhead.hasHeadroom */
+  readonly hasHeadroom: () => boolean;
   readonly voters: () => readonly ClusterMember[];
   /** Whether the peer is currently connected. */
   readonly isConnected: (id: bigint) => boolean;
+}
+
+/** Counts the consecutive ticks at which an index was defined and the same. */
+class UnchangedIndex {
+  ticks = 0;
+  #index: number | undefined;
+
+  tick(index: number | undefined): void {
+    this.ticks = index !== undefined && index === this.#index ? this.ticks + 1 : 0;
+    this.#index = index;
+  }
 }
 
 export class DiskStall {
@@ -46,8 +66,10 @@ export class DiskStall {
   #lastSavesFinished = 0;
   /** Ticks with pending writes since the last write completed. */
   #ticks = 0;
-  #blockedAt: number | undefined;
-  #blockedTicks = 0;
+  /** The value of `#ticks` from which leadership may be given up, or the next peer tried. */
+  #nextAttempt = 0;
+  readonly #blocked = new UnchangedIndex();
+  readonly #applying = new UnchangedIndex();
   /** Transferees already tried during this stall. */
   readonly #tried = new Set<bigint>();
 
@@ -73,18 +95,21 @@ export class DiskStall {
     const { saves, electionTicks } = this.#parts;
     const isWalWaiting = saves.savesInFlight > 0 && saves.savesFinished === this.#lastSavesFinished;
     this.#lastSavesFinished = saves.savesFinished;
-    if (!this.#isDatabaseStalled() && !isWalWaiting) return this.#onProgress();
+    this.#blocked.tick(this.#parts.blockedAt());
+    this.#applying.tick(this.#parts.applyingAt());
+    if (this.#blocked.ticks <= blockedTimeoutsMax * electionTicks && !isWalWaiting) return this.#onProgress();
     this.#ticks++;
-    if (this.#ticks % electionTicks !== 0) return;
     if (this.#ticks === electionTicks) this.#begin(isWalWaiting);
+    if (!this.isStalled || this.#ticks < this.#nextAttempt || this.#leadsAhead()) return;
+    this.#nextAttempt = this.#ticks + electionTicks;
     this.#relinquishLeadership();
   }
 
-  #isDatabaseStalled(): boolean {
-    const blockedAt = this.#parts.blockedAt();
-    this.#blockedTicks = blockedAt !== undefined && blockedAt === this.#blockedAt ? this.#blockedTicks + 1 : 0;
-    this.#blockedAt = blockedAt;
-    return this.#blockedTicks > blockedTimeoutsMax * this.#parts.electionTicks;
+  #leadsAhead(): boolean {
+    const { node, hasHeadroom, electionTicks } = this.#parts;
+    if (!node.isLeader || this.#ticks >= aheadTimeoutsMax * electionTicks || !hasHeadroom()) return false;
+    if (this.#applying.ticks >= electionTicks / 2) return false;
+    return [...node.status().progress.values()].every(({ state }) => state !== "snapshot");
   }
 
   #onProgress(): void {
@@ -97,7 +122,7 @@ export class DiskStall {
         "stalled-ticks": this.#ticks,
       });
     }
-    this.#ticks = 0;
+    this.#ticks = this.#nextAttempt = 0;
   }
 
   #begin(isWal: boolean): void {

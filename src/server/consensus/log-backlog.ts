@@ -22,6 +22,11 @@ export class LogBacklog {
     this.#parts = parts;
   }
 
+  /** The memory of the entries that wait for the WAL. */
+  get unsavedBytes(): number {
+    return this.#unsavedBytes;
+  }
+
   get isFull(): boolean {
     return this.freeBytes <= 0;
   }

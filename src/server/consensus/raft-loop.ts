@@ -17,7 +17,7 @@
  * The database is last because crash recovery accepts a snapshot only if the HardState's commit index has reached it.
  *
  * Storage writes are asynchronous, as with `AsyncStorageWrites` in etcd-io/raft. The member's own acknowledgement
- * counts only after the fsync, and only entries in the local WAL are applied. One rule is stricter: a candidate
+ * counts only after the fsync, and entries are applied once they are in the local WAL, or as apply-ahead.ts allows. One rule is stricter: a candidate
  * requests votes only after its own term and vote are durable. Otherwise it could win with its peers' votes alone,
  * crash, and win the same term again with different entries.
  */
@@ -106,6 +106,8 @@ export class RaftLoop {
   readonly #applying: ApplyQueue;
   /** Storage work that arrived after the snapshot being installed; undefined if no snapshot is being installed. */
   #afterSnapshot: { message: Message; ready: Ready }[] | undefined;
+  /** The newest report of a completed save. It covers the earlier ones, of which a stall can leave thousands. */
+  #savedReport: Message | undefined;
   #outbox: Message[] = [];
   #leaderId = NONE;
   #isStopped = false;
@@ -138,6 +140,7 @@ export class RaftLoop {
       scheduler,
       done: (message) => this.#onApplied(message),
     });
+    bootstrapped.backend.setCommitBarrier(() => consensus.ahead.walBarrier());
     const [onUnblocked, onError] = [() => scheduler.schedule(), (error: unknown) => this.#fail(error)];
     if (failpoints !== failpointsOff) this.#path = new FailpointPath({ points: failpoints, onUnblocked, onError });
     this.heartbeats = new HeartbeatMonitor(config.heartbeatIntervalMs, log);
@@ -148,6 +151,8 @@ export class RaftLoop {
       electionTicks: electionTicksOf(config),
       saves: this,
       blockedAt: () => (consensus.backlog.isFull && this.#applying.waitsForDisk ? base.applied.index : undefined),
+      applyingAt: () => (consensus.isCaughtUp ? undefined : base.applied.index),
+      hasHeadroom: () => consensus.ahead.hasHeadroom,
       voters,
       isConnected: (id) => peers.activeSince(id) !== undefined,
     });
@@ -198,6 +203,7 @@ export class RaftLoop {
       if (!this.#applySlice()) this.#scheduler.schedule();
       return;
     }
+    if (this.#savedReport !== undefined) this.#reportSaved(this.#savedReport);
     consensus.beginCycle(this.#clock.monotonic());
     do {
       while (this.#hasReady()) this.#handleReady(this.#node.ready());
@@ -207,7 +213,19 @@ export class RaftLoop {
   }
 
   #hasReady(): boolean {
-    return this.#path?.isBlocked !== true && this.#node.hasReady();
+    if (this.#path?.isBlocked === true) return false;
+    this.#consensus.ahead.advance();
+    return this.#node.hasReady();
+  }
+
+  #reportSaved(report: Message): void {
+    const { ahead } = this.#consensus;
+    const wasAhead = ahead.lead > 0;
+    this.#savedReport = undefined;
+    this.#deliver(report);
+    ahead.advance();
+    // No further entry may follow, but those that were applied ahead must leave the log backlog.
+    if (wasAhead && this.#applying.isEmpty && this.#afterSnapshot === undefined) this.#parts.snapshotter.afterApply();
   }
 
   #handleReady(ready: Ready): void {
@@ -249,7 +267,8 @@ export class RaftLoop {
 
   #beginApply(message: Message): void {
     const lastIndex = message.entries.at(-1)?.index ?? 0;
-    assert(lastIndex <= this.#storage.lastIndex(), "an entry is in the local WAL before it is applied");
+    const isAllowed = lastIndex <= this.#storage.lastIndex() || this.#parts.base.config.applyAhead;
+    assert(isAllowed, "an entry is in the local WAL before it is applied");
     const { timeline } = this.#consensus.proposals;
     if (lastIndex > 0) timeline.committed.reach(lastIndex, timeline.nowMs);
     this.#applying.push(message);
@@ -307,7 +326,10 @@ export class RaftLoop {
   }
 
   #advance(responses: readonly Message[]): void {
-    for (const response of responses) this.#deliver(response);
+    for (const response of responses) {
+      if (response.type === MessageType.StorageAppendResp) this.#savedReport = response;
+      else this.#deliver(response);
+    }
     if (responses.length > 0) this.#scheduler.schedule();
   }
 

@@ -11,11 +11,14 @@ import { NONE } from "../../wire/raft/types.ts";
 import { electionTicksOf, type MemberConfig } from "../contract/config.ts";
 import type { RaftState } from "../contract/member.ts";
 import type { Applied } from "./applied.ts";
+import type { ApplyAhead } from "./apply-ahead.ts";
 
 /** Maximum bytes of entries in one message to a peer, and in flight to the state machine. */
 const MESSAGE_BYTES_MAX = 1024 * 1024;
 /** Maximum number of in-flight appends per follower. */
 const INFLIGHT_MESSAGES_MAX = 512;
+/** The same for followers that apply ahead. A stalled one acknowledges nothing, so each write takes a message. */
+const INFLIGHT_MESSAGES_AHEAD_MAX = 16_384;
 
 /**
  * Maximum bytes of in-flight appends per follower. The leader retains them even after it has compacted its log. They fill at most
@@ -43,7 +46,7 @@ export function createRaftNode({ config, memberId, storage, random, log }: RaftN
     logger: raftLogger(log),
     asyncStorageWrites: true,
     messageBytesMax: MESSAGE_BYTES_MAX,
-    inflightCountMax: INFLIGHT_MESSAGES_MAX,
+    inflightCountMax: config.applyAhead ? INFLIGHT_MESSAGES_AHEAD_MAX : INFLIGHT_MESSAGES_MAX,
     inflightBytesMax: inflightBytesMax(config),
     emptyRepeatedProbes: true,
     checkQuorum: true,
@@ -81,9 +84,11 @@ export class RaftView implements RaftState {
   readonly #node: RawNode;
   readonly #applied: Applied;
   readonly #membership: Membership;
+  readonly #ahead: ApplyAhead;
 
-  constructor(node: RawNode, applied: Applied, membership: Membership) {
+  constructor(node: RawNode, ahead: ApplyAhead, applied: Applied, membership: Membership) {
     this.#node = node;
+    this.#ahead = ahead;
     this.#applied = applied;
     this.#membership = membership;
   }
@@ -105,6 +110,9 @@ export class RaftView implements RaftState {
   }
   get appliedIndex(): number {
     return this.#applied.index;
+  }
+  get durableIndex(): number {
+    return this.#ahead.durableIndex;
   }
   get appliedTerm(): number {
     return this.#applied.term;

@@ -142,6 +142,8 @@ export interface MemberConfig {
   readonly priorityRequest: boolean;
   /** `--quorate-fair-scheduling` */
   readonly fairScheduling: boolean;
+  /** `--quorate-apply-ahead` */
+  readonly applyAhead: boolean;
 
   /** TLS settings for dialing https peer URLs, except the server name: `--peer-cert-file` and related flags. */
   readonly peerTls?: Omit<ClientTls, "serverName"> | undefined;
@@ -221,6 +223,7 @@ export const memberConfigDefaults = {
   fastLeaseKeepAlive: true,
   priorityRequest: false,
   fairScheduling: true,
+  applyAhead: false,
   warningApplyDurationMs: 100,
   warningUnaryRequestDurationMs: 300,
   watchProgressNotifyIntervalMs: 600_000,

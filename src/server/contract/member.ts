@@ -90,6 +90,8 @@ export interface RaftState {
   readonly commitIndex: number;
   /** Invariant: appliedIndex <= commitIndex. */
   readonly appliedIndex: number;
+  /** The last applied entry that is in the local WAL. It differs from `appliedIndex` only with `--quorate-apply-ahead`. */
+  readonly durableIndex: number;
   /** Term of the entry at `appliedIndex`. */
   readonly appliedTerm: number;
 }

@@ -165,7 +165,7 @@ export class MaintenanceService {
       leader: raft.leaderId,
       raftIndex: BigInt(raft.commitIndex),
       raftTerm: BigInt(raft.appliedTerm),
-      raftAppliedIndex: BigInt(raft.appliedIndex),
+      raftAppliedIndex: BigInt(raft.durableIndex),
       errors,
       dbSizeInUse: BigInt(backend.sizeInUse),
       isLearner: raft.isLearner,

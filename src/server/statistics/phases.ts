@@ -28,7 +28,9 @@ export function writePhases(timeline: WriteTimeline, { sequence, index }: Applie
   const { startMs, endMs } = span;
   const submittedMs = clamp(timeline.submitted.timeOf(sequence), startMs, endMs);
   const appendedMs = clamp(timeline.appended.timeOf(index), submittedMs, endMs);
-  const syncedMs = clamp(timeline.synced.timeOf(index), appendedMs, endMs);
+  // An entry that was applied ahead of the WAL has not waited for the local fsync.
+  const isSynced = timeline.synced.position >= index;
+  const syncedMs = isSynced ? clamp(timeline.synced.timeOf(index), appendedMs, endMs) : appendedMs;
   const committedMs = clamp(timeline.committed.timeOf(index), syncedMs, endMs);
   return {
     queueMs: submittedMs - startMs,

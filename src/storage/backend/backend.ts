@@ -177,6 +177,11 @@ export class Backend implements BackendReader {
     this.#commits.hook = hook;
   }
 
+  /** The barrier is called when a batch has been closed. Nothing of that batch is written before it resolves. */
+  setCommitBarrier(barrier: () => Promise<void> | undefined): void {
+    this.#commits.barrier = barrier;
+  }
+
   /** @see Commits.isLeader */
   setLeaderCheck(isLeader: () => boolean): void {
     this.#commits.isLeader = isLeader;

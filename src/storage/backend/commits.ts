@@ -66,6 +66,8 @@ export interface CommitsParts {
 export class Commits {
   /** @see Backend.setPreCommitHook */
   hook: () => void = () => undefined;
+  /** @see Backend.setCommitBarrier */
+  barrier = (): Promise<void> | undefined => undefined;
   /** Only a leader can slow the writers. A follower that applied more slowly would lag until it needs a snapshot. */
   isLeader = (): boolean => false;
   /** Number of commits since the backend was opened. */
@@ -276,6 +278,8 @@ export class Commits {
   }
 
   async #commitBuffers(buffers: readonly WriteBuffer[], task: CommitTask | undefined): Promise<TreeReader> {
+    const barrier = this.barrier();
+    if (barrier !== undefined) await barrier;
     const started = this.#parts.clock.monotonic();
     const pace = slicerOf(this.#parts.clock).pace("backend commit");
     // Let the event loop iteration that closed the batch end first.

@@ -24,6 +24,7 @@ import { join } from "node:path";
 import { assert } from "../../base/assert.ts";
 import { bufferPool } from "../../base/buffer-pool.ts";
 import { emptyBytes } from "../../base/bytes.ts";
+import { promised } from "../../base/promised.ts";
 import { type DirectoryLock, type Disk, DiskError, type DiskFile } from "../../platform/disk.ts";
 import { type FileLocation, isDisplacement } from "../../platform/file-location.ts";
 import { type Entry, type HardState, NONE } from "../../wire/raft/types.ts";
@@ -203,6 +204,14 @@ export class Wal {
       this.#encoder.addHardState(hardState);
     }
     this.#finishSave(mustSync, done);
+  }
+
+  /** Resolves when the entries of all earlier saves are durable, also after {@link close}. @throws the error of a failed write. */
+  synced(): Promise<void> {
+    return promised((done) => {
+      if (this.#failure !== undefined || this.#isIdle()) done(this.#failure);
+      else this.#filling.waiters.push(done);
+    });
   }
 
   /** Records that the state up to `snapshot.index` is in a `.snap` file, which must be durable already. Always fsynced. */

@@ -156,6 +156,18 @@ export function isLeaseGrant(entry: Uint8Array): boolean {
   return entry[0] === fields.leaseGrant * 8 + WireType.Bytes;
 }
 
+/** Whether an entry holds a request for keys, leases, alarms or auth. @throws {WireError} if its header is truncated. */
+export function isDataRequest(entry: Uint8Array): boolean {
+  const reader = new WireReader(entry);
+  let tag = reader.tag();
+  if (tag === headerTag) {
+    reader.view();
+    tag = reader.hasMore ? reader.tag() : 0;
+  }
+  const field = tag >>> 3;
+  return (tag & 7) === WireType.Bytes && field >= fields.range && field < fields.clusterVersionSet;
+}
+
 export type TxnReader = typeof readTxnRequest;
 
 /** @throws {WireError} if the bytes are not an InternalRaftRequest. */
