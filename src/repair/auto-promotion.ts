@@ -36,10 +36,13 @@ export function promoteWhenReady(member: Member, options: PromotionOptions = {})
   const local = { "local-member-id": formatId(member.memberId) };
   const { clock } = member.platform;
   let sinceMs: number | undefined;
+  let lastAppliedIndex = 0;
   const poll = async (): Promise<void> => {
     if (!isLearner(member)) return;
     const startedMs = clock.monotonic();
-    const isCaughtUp = await reachesReadIndex(member);
+    // A learner that applies ahead must also have stored what it had applied at the previous poll.
+    const isCaughtUp = (await reachesReadIndex(member)) && member.raft.durableIndex >= lastAppliedIndex;
+    lastAppliedIndex = member.raft.appliedIndex;
     const now = clock.monotonic();
     if (!isCaughtUp || !member.integrity.isVerified || now - startedMs > pollMs) sinceMs = undefined;
     else sinceMs ??= startedMs;

@@ -4,6 +4,7 @@ import type { Client } from "../client/tools/client.ts";
 import { methods } from "../client/methods.ts";
 import type { Clock } from "../platform/clock.ts";
 import { sleep } from "../platform/sleep.ts";
+import { hasStalledDisk } from "../wire/data-dir-problems.ts";
 import type { Member, StatusResponse } from "../wire/gen/etcdserverpb/rpc.ts";
 import type { MissingMembers } from "./missing-members.ts";
 import type { ClusterHealth, MemberHealth } from "./replacement.ts";
@@ -105,8 +106,9 @@ async function pollOnce(access: ClusterAccess): Promise<ClusterReport> {
     members: members.map(({ ID, name, peerURLs, clientURLs, isLearner }, position) => {
       const status = statuses[position];
       // Without a leader, any responding member can take part in an election.
-      const isUp = status !== undefined && (leaderId === undefined || status.leader === leaderId);
-      return { id: ID, name, peerUrls: peerURLs, clientUrls: clientURLs, isLearner, isUp, status };
+      const follows = status !== undefined && (leaderId === undefined || status.leader === leaderId);
+      const health = hasStalledDisk(status) ? { isUp: false, isStalled: true } : { isUp: follows };
+      return { id: ID, name, peerUrls: peerURLs, clientUrls: clientURLs, isLearner, ...health, status };
     }),
   };
 }

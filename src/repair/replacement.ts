@@ -25,8 +25,9 @@ export interface MemberHealth {
   readonly name: string;
   readonly peerUrls: readonly string[];
   readonly isLearner: boolean;
-  /** It responds, and is the leader or follows it. */
+  /** It responds, is the leader or follows it, and reports no stalled disk. */
   readonly isUp: boolean;
+  readonly isStalled?: boolean;
 }
 
 export interface ClusterHealth {
@@ -252,7 +253,9 @@ function votersOf(members: readonly MemberHealth[]): readonly MemberHealth[] {
 /** `m2 is missing`, `m2 and m3 are missing`. */
 function missing(members: readonly MemberHealth[]): string {
   const down = votersOf(members).filter(({ isUp }) => !isUp);
-  return `${listOf(down)} ${down.length === 1 ? "is" : "are"} missing`;
+  const stalled = down.filter(({ isStalled }) => isStalled === true);
+  const cause = stalled.length === 0 ? "" : ` (the disk of ${listOf(stalled)} has stalled)`;
+  return `${listOf(down)} ${down.length === 1 ? "is" : "are"} missing${cause}`;
 }
 
 function listOf(members: readonly MemberHealth[]): string {

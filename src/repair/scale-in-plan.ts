@@ -64,6 +64,7 @@ function podOf(member: MemberHealth): Pod | undefined {
 function findUnhealthy(staying: readonly Pod[], replicas: number, statefulSet: string): string | undefined {
   for (const { member } of staying) {
     if (member.isLearner) return `${nameOf(member)} is still a learner`;
+    if (member.isStalled === true) return `the disk of ${nameOf(member)} has stalled`;
     if (!member.isUp) return `${nameOf(member)} does not respond or does not follow the leader`;
   }
   const ordinals = new Set(staying.map(({ ordinal }) => ordinal));

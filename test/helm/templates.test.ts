@@ -108,6 +108,11 @@ test("passes scheduling values and extras to the pod", async () => {
   });
 });
 
+test("applies ahead of the WAL only on request", async () => {
+  expect(JSON.stringify(ofKind(await render([]), "StatefulSet"))).not.toContain("--quorate-apply-ahead");
+  expect(JSON.stringify(ofKind(await render(["applyAhead=true"]), "StatefulSet"))).toContain('"--quorate-apply-ahead"');
+});
+
 test("gives the member 30 s to stop after the shutdown delay, and names the headless Service", async () => {
   const podOf = async (...values: string[]) => ofKind(await render(values), "StatefulSet")[0].spec?.["template"];
   const args = expect.arrayContaining(["--quorate-auto-join-dns-name=db-peers.default.svc.cluster.local"]) as unknown;

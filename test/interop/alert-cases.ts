@@ -182,6 +182,10 @@ export const alertCases: readonly AlertCase[] = [
     ...a,
     problem: "displaced",
   }),
+  alertCase("NoSpareVoter", 'quorate_server_data_dir_problem{problem="stalled"}', ["_x39 1 1", "_x40 1"], {
+    ...a,
+    problem: "stalled",
+  }),
   // It fires at the first sample, and not for a copy that is merely unconfirmed.
   alertCase("DatabaseDisputed", 'quorate_server_database_disputed{Remote="b"}', ["_x40 1", "1+0x38 stale"], a, {
     quorate_server_database_unverified: "0+0x30 1+0x9",

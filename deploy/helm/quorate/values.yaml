@@ -57,6 +57,9 @@ resources:
   limits:
     memory: 1Gi
 
+# A member whose disk is slow or stalled keeps serving its clients. See docs/operations/slow-disks.md.
+applyAhead: false
+
 backup:
   # s3://bucket/prefix enables continuous backup.
   url: ""

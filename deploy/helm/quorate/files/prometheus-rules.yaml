@@ -109,6 +109,16 @@ groups:
           summary: A WAL write or a database commit of {{ $labels.instance }} in {{ $labels.job }} has been waiting for more than a minute.
           runbook_url: docs/operations/troubleshooting.md#quoratediskstalled
 
+      - alert: QuorateNoSpareVoter
+        expr: |
+          quorate_server_data_dir_problem{problem="stalled"} == 1
+        for: 15s
+        labels:
+          severity: critical
+        annotations:
+          summary: The disk of {{ $labels.instance }} in {{ $labels.job }} has stalled. The member still serves clients, but a cluster of three has no spare voter.
+          runbook_url: docs/operations/troubleshooting.md#quoratenosparevoter
+
       - alert: QuorateMemberWithoutLeader
         expr: |
           etcd_server_has_leader == 0
@@ -208,7 +218,7 @@ groups:
 
       - alert: QuorateDataDirProblem
         expr: |
-          quorate_server_data_dir_problem == 1
+          quorate_server_data_dir_problem{problem!="stalled"} == 1
         labels:
           severity: critical
         annotations:

@@ -103,6 +103,9 @@ spec:
             {{- end }}
             {{- end }}
             {{- end }}
+            {{- if .Values.applyAhead }}
+            - --quorate-apply-ahead
+            {{- end }}
             {{- range .Values.extraArgs }}
             - {{ quote . }}
             {{- end }}

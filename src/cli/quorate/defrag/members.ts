@@ -3,6 +3,7 @@ import { messageOf } from "../../../base/errors.ts";
 import { formatDuration } from "../../../base/duration.ts";
 import { parseEndpoint } from "../../../client/endpoint.ts";
 import { methods } from "../../../client/methods.ts";
+import { dataDirProblems, hasStalledDisk } from "../../../wire/data-dir-problems.ts";
 import { AlarmRequest_AlarmAction, AlarmType } from "../../../wire/gen/etcdserverpb/rpc.ts";
 import { type Context, request } from "../../etcdctl/connect.ts";
 import { CommandFailure, ExitCode } from "../../shared/failure.ts";
@@ -91,6 +92,7 @@ async function isHealthy({ connect, timeoutMs }: Context, endpoint: string, prin
   let error = "";
   try {
     await member.call(methods.range, { key: Buffer.from("health") }, { timeoutMs });
+    if (hasStalledDisk(await member.call(methods.status, {}, { timeoutMs }))) error = dataDirProblems.stalled;
   } catch (cause) {
     error = messageOf(cause);
   } finally {

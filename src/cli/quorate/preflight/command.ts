@@ -14,6 +14,7 @@ import { diagnose } from "../../../tools/diagnosis/diagnose.ts";
 import type { CheckName } from "../../../tools/diagnosis/types.ts";
 import { NodeClock } from "../../../platform/node/clock.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
+import { dataDirProblems, hasStalledDisk } from "../../../wire/data-dir-problems.ts";
 import { reasons } from "../../../wire/errors.ts";
 import {
   AlarmRequest_AlarmAction,
@@ -204,6 +205,7 @@ function compareMembers(members: readonly EndpointStatus[]): Finding[] {
   for (const { endpoint, status } of members) {
     const lag = highestIndex - status.raftAppliedIndex;
     if (lag > lagEntriesMax) findings.push({ verdict: "FAIL", text: `${endpoint} is ${lag} entries behind` });
+    if (hasStalledDisk(status)) findings.push({ verdict: "FAIL", text: `${endpoint}: ${dataDirProblems.stalled}` });
     const share = status.dbSizeQuota > 0n ? Number(status.dbSize) / Number(status.dbSizeQuota) : 0;
     if (share > quotaShareMax) {
       findings.push({ verdict: "warn", text: `${endpoint} uses ${Math.round(share * 100)} % of its quota` });

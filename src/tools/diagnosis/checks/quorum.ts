@@ -1,6 +1,7 @@
 /** Whether the cluster has a quorum, how many more voters it can lose, and which members are missing. */
 import { quorumSize } from "../../../base/quorum.ts";
 import { NetworkError } from "../../../platform/network.ts";
+import { hasStalledDisk } from "../../../wire/data-dir-problems.ts";
 import { kubectlMachine } from "../chart-pods.ts";
 import { isDenied } from "../connections.ts";
 import { isRunning, type Observation, type ObservedMember } from "../observation.ts";
@@ -141,7 +142,7 @@ function noQuorum(observation: Observation, voters: readonly ObservedMember[]): 
 function reviveSteps(members: readonly ObservedMember[], observation: Observation): Step[] {
   const steps = members.flatMap((member): Step[] => {
     const log = logStep(member, observation);
-    if (isOtherCluster(member.error) || isDisplaced(member)) return [log];
+    if (isOtherCluster(member.error) || isDisplaced(member) || hasStalledDisk(member.status)) return [log];
     const replace = (condition: string): Step[] =>
       hasQuorum(observation) ? [replaceStep(member, observation, condition)] : [];
     if (isRunning(member)) {
@@ -210,6 +211,7 @@ export function checkReachability(observation: Observation): Draft[] {
 
 /** A member that only this machine cannot reach still votes. */
 function participates(member: ObservedMember, observation: Observation): boolean {
+  if (hasStalledDisk(member.status)) return false;
   return isRunning(member) ? member.hasQuorum : connectedPeers(member, observation).length > 0;
 }
 

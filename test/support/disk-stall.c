@@ -1,0 +1,46 @@
+/*
+ * An LD_PRELOAD library that stalls the disk of a process. While $STALL_CONTROL is a symbolic link to `syncs:PREFIX` or
+ * `writes:PREFIX`, no fsync of a file whose path begins with PREFIX starts. With `writes`, no write starts either.
+ */
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/uio.h>
+#include <unistd.h>
+
+#define REAL(name) ((__typeof__(&name))dlsym(RTLD_NEXT, #name))
+#define POLL_MICROSECONDS 5000
+
+static int is_stalled(int fd, int is_sync) {
+  char control[4096] = "", link[32], path[4096] = "";
+  if (readlink(getenv("STALL_CONTROL"), control, sizeof control - 1) < 0) return 0;
+  if (!is_sync && control[0] != 'w') return 0;
+  const char *prefix = strchr(control, ':') + 1;
+  snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+  return readlink(link, path, sizeof path - 1) > 0 && strncmp(path, prefix, strlen(prefix)) == 0;
+}
+
+static void wait_for_disk(int fd, int is_sync) {
+  int saved = errno;
+  while (is_stalled(fd, is_sync)) usleep(POLL_MICROSECONDS);
+  errno = saved;
+}
+
+#define STALLED(name, is_sync, ...) \
+  wait_for_disk(fd, is_sync);       \
+  return REAL(name)(__VA_ARGS__)
+
+int fsync(int fd) { STALLED(fsync, 1, fd); }
+int fdatasync(int fd) { STALLED(fdatasync, 1, fd); }
+int ftruncate64(int fd, off64_t size) { STALLED(ftruncate64, 0, fd, size); }
+ssize_t pwrite64(int fd, const void *bytes, size_t length, off64_t at) { STALLED(pwrite64, 0, fd, bytes, length, at); }
+ssize_t pwritev64(int fd, const struct iovec *parts, int count, off64_t at) { STALLED(pwritev64, 0, fd, parts, count, at); }
+
+/* Builds of libuv without _FILE_OFFSET_BITS=64 call these names, which are the same functions on a 64-bit system. */
+#define ALIAS(name, target) __asm__(".globl " #name "\n.type " #name ", %function\n.set " #name ", " #target)
+ALIAS(pwrite, pwrite64);
+ALIAS(pwritev, pwritev64);
+ALIAS(ftruncate, ftruncate64);
