@@ -33,8 +33,9 @@ function serveAsWorker(): Promise<number> {
 }
 
 async function runOne(options: Options): Promise<number> {
-  const { seed, minutes, members, mutation, verbose } = options;
-  const plan = options.plan === undefined ? planOf({ seed, minutes, members, mutation }) : readPlan(options.plan);
+  const { seed, minutes, members, mutation, applyAhead, verbose } = options;
+  const plan =
+    options.plan === undefined ? planOf({ seed, minutes, members, mutation, applyAhead }) : readPlan(options.plan);
   const started = performance.now();
   const result = await runPlan(plan, mutation, {
     verbose,
@@ -84,14 +85,14 @@ async function runOne(options: Options): Promise<number> {
   const planFile = saveFailingPlan(shortest.plan);
   const mutationFlag = mutation === undefined ? "" : ` --mutation ${mutation}`;
   print(
-    `\nto repeat the full run:    npm run sim -- --seed ${seed} --minutes ${minutes}${members === undefined ? "" : ` --members ${members}`}${mutationFlag}`,
+    `\nto repeat the full run:    npm run sim -- --seed ${seed} --minutes ${minutes}${planFlags(options)}${mutationFlag}`,
   );
   print(`to run the minimized plan: npm run sim -- --plan ${planFile}${mutationFlag}`);
   return 1;
 }
 
 async function runMany(options: Options): Promise<number> {
-  const { seed: first, seeds, minutes, members, mutation, workers, timeLimitMs } = options;
+  const { seed: first, seeds, minutes, members, mutation, applyAhead, workers, timeLimitMs } = options;
   const started = performance.now();
   const summaries: Summary[] = [];
   const failures: Summary[] = [];
@@ -103,7 +104,7 @@ async function runMany(options: Options): Promise<number> {
     workers,
     next: () => {
       if (scheduled >= seeds || performance.now() - started > timeLimitMs) return undefined;
-      return { seed: first + scheduled++, minutes, members, mutation };
+      return { seed: first + scheduled++, minutes, members, mutation, applyAhead };
     },
     onSummary: (summary) => {
       summaries.push(summary);
@@ -131,9 +132,7 @@ async function runMany(options: Options): Promise<number> {
   if (old.length > 0) print(`${old.length} seeds started old, and ${crossed.length} of them crossed every boundary`);
   for (const { seed, violations } of failures) {
     print(`seed ${seed}: ${violations[0] ?? "the linearizability search is undecided"}`);
-    print(
-      `    npm run sim -- --seed ${seed} --minutes ${minutes}${members === undefined ? "" : ` --members ${members}`}`,
-    );
+    print(`    npm run sim -- --seed ${seed} --minutes ${minutes}${planFlags(options)}`);
   }
   return summaries.length === 0 || failures.length + lost.length > 0 ? 1 : 0;
 }
@@ -206,3 +205,7 @@ function print(line: string): void {
 }
 
 process.exit(await main());
+
+function planFlags({ members, applyAhead }: Options): string {
+  return `${members === undefined ? "" : ` --members ${members}`}${applyAhead === true ? " --apply-ahead" : ""}`;
+}

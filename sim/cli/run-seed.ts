@@ -11,6 +11,8 @@ export interface Task {
   readonly minutes: number;
   readonly members: number | undefined;
   readonly mutation: MutationName | undefined;
+  /** Every plan has members that apply ahead. */
+  readonly applyAhead?: true | undefined;
 }
 
 export interface Summary extends Task {
@@ -25,7 +27,7 @@ export interface Summary extends Task {
   readonly violations: readonly string[];
 }
 
-export function planOf({ seed, minutes, members, mutation }: Task): Plan {
+export function planOf({ seed, minutes, members, mutation, applyAhead }: Task): Plan {
   const definition: Mutation | undefined = mutation === undefined ? undefined : mutations[mutation];
   // Most mutations are detectable only in a cluster that tolerates a failed member.
   const hinted = definition === undefined ? undefined : (definition.hints?.members ?? (seed % 4 === 0 ? 5 : 3));
@@ -36,6 +38,7 @@ export function planOf({ seed, minutes, members, mutation }: Task): Plan {
     locks: definition && false,
     ordering: definition && false,
     old: definition && false,
+    applyAhead: applyAhead ?? (definition && false),
     ...definition?.hints,
     seed,
     minutes,

@@ -20,6 +20,7 @@ import { Backend } from "../../src/storage/backend/backend.ts";
 import { Wal } from "../../src/storage/wal/wal.ts";
 import { NONE } from "../../src/wire/raft/types.ts";
 import { wrap } from "../world/wrap.ts";
+import { applyAheadMutations } from "./apply-ahead-mutations.ts";
 import { clientMutations } from "./client-mutations.ts";
 import { consensusMutations } from "./consensus-mutations.ts";
 import { every, type Mutation, onConsistentIndex, onFiles, partitions, restarts } from "./mutation.ts";
@@ -300,6 +301,7 @@ export const mutations = {
   ...failoverMutations,
   ...lockMutations,
   ...orderMutations,
+  ...applyAheadMutations,
 } as const satisfies Record<string, Mutation>;
 
 export type MutationName = keyof typeof mutations;

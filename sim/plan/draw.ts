@@ -2,11 +2,15 @@
 import { SeededRandom } from "../../src/platform/virtual/index.ts";
 import type { FailpointName } from "../../src/base/failpoints.ts";
 import { collidingToken } from "../world/colliding-ids.ts";
+import { drawApplyAhead } from "./apply-ahead.ts";
 import { drawFailovers, type Failover } from "./failovers.ts";
 import type { Collisions, Fault, FaultKind, Plan, Target } from "./plan.ts";
 
-/** Backup store faults, read faults and failovers are drawn from separate random streams. */
-export type ClusterFaultKind = Exclude<FaultKind, "storeFault" | "badReads" | "proxyRestart" | "overQuota">;
+/** Backup store faults, read faults, WAL stalls and failovers are drawn from separate random streams. */
+export type ClusterFaultKind = Exclude<
+  FaultKind,
+  "storeFault" | "badReads" | "stalledWal" | "proxyRestart" | "overQuota"
+>;
 
 export interface DrawOptions {
   readonly seed: number;
@@ -34,6 +38,8 @@ export interface DrawOptions {
   readonly ordering?: boolean | undefined;
   /** Whether a client replays backlogs and resumes from response headers; drawn when left out. */
   readonly backlog?: boolean | undefined;
+  /** Whether members apply ahead of their WAL, and it stalls; drawn when left out. */
+  readonly applyAhead?: boolean | undefined;
   /** Whether the cluster starts old; drawn when left out. */
   readonly old?: boolean | undefined;
   /** Member flags that override the generated flags. */
@@ -157,6 +163,7 @@ export function drawPlan(options: DrawOptions): Plan {
   const backup = drawBackup(seed, durationMs, options.backup);
   const identity = drawIdentity(seed, options.collisions);
   const scarcity = drawScarcity(seed, durationMs, options.scarceMemory);
+  const ahead = drawApplyAhead(seed, durationMs, options.applyAhead);
   const ordering = drawOrdering(seed, filling.flags.length > 0, options.ordering);
   const locks = drawLocks(seed, options.locks);
   const clients = {
@@ -176,9 +183,11 @@ export function drawPlan(options: DrawOptions): Plan {
       ...drawFaults(random, durationMs, Math.max(size, targetsMin), options),
       ...backup.faults,
       ...scarcity.faults,
+      ...ahead.faults,
       ...drawFailovers(seed, durationMs, clients, failovers),
     ].sort((a, b) => a.atMs - b.atMs),
     hasBackup: backup.hasBackup,
+    applyAhead: ahead.applyAhead,
     flags: [...drawFlags(random), ...filling.flags, ...backup.flags, ...identity.flags, ...flags],
     segmentSize: pick(random, [64 << 10, 256 << 10, 64 << 20]),
     keepers: seeds(random, 1 + random.below(2)),

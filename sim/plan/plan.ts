@@ -84,6 +84,14 @@ export type Fault = { readonly atMs: number } & (
   | { readonly kind: "overQuota"; readonly forMs: number }
   | { readonly kind: "slowDisk"; readonly target: Target; readonly syncMs: number; readonly forMs: number }
   | { readonly kind: "stalledDisk"; readonly target: Target; readonly forMs: number }
+  /** No fsync of the WAL, or of any file, completes. After a power failure of that machine or of all, its files are checked. */
+  | {
+      readonly kind: "stalledWal";
+      readonly target: Target;
+      readonly withDatabase: boolean;
+      readonly ending: "recovery" | "powerFailure" | "blackout";
+      readonly forMs: number;
+    }
   /** Reads take up to `delayMs`. Read number `atRead`, unless that is 0, hangs for `forMs` or fails. */
   | {
       readonly kind: "badReads";
@@ -182,6 +190,8 @@ export interface Plan {
   readonly faults: readonly Fault[];
   /** Member flags, with limits so small that the run reaches them. */
   readonly flags: readonly string[];
+  /** Whether a machine has `--quorate-apply-ahead`, by its position modulo the length. */
+  readonly applyAhead?: readonly boolean[] | undefined;
   /** Parts of the memory budget that are so small that pages are read from disk and backpressure applies. */
   readonly memory?: Partial<MemoryBudget> | undefined;
   /** The initial members start from this state instead of bootstrapping. */

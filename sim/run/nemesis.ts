@@ -7,6 +7,7 @@ import { exceedQuota } from "./over-quota.ts";
 import { restartProxy } from "./proxy-restart.ts";
 import { sliceApplies } from "./sliced-apply.ts";
 import { slowSyncs } from "./slow-disk.ts";
+import { checkDrive } from "./storage-checks.ts";
 import { DiskError } from "../../src/platform/disk.ts";
 import { FileInode } from "../../src/platform/virtual/drive.ts";
 import { FRAME_SIZE, isEndMark, parseRecord, readFrame } from "../../src/storage/wal/record.ts";
@@ -159,6 +160,8 @@ export class Nemesis {
         disk.times.isSyncStalled = true;
         return this.#revertAfter(fault.forMs, () => disk.resumeSyncs());
       }
+      case "stalledWal":
+        return this.#stallWal(machine, fault);
       case "fullDisk": {
         const { drive } = machine;
         drive.capacity = drive.allocated + fault.spareBytes;
@@ -234,6 +237,20 @@ export class Nemesis {
     if (next === undefined) return;
     // Other faults can make the transfer fail.
     platform?.clock.nextIteration(() => void member?.moveLeader(next.memberId).catch(() => undefined));
+  }
+
+  #stallWal(machine: Machine, { withDatabase, ending, forMs }: Fault & { kind: "stalledWal" }): void {
+    const { operator, report } = this.#parts;
+    const disk = machine.platform?.disk;
+    if (disk === undefined) return;
+    disk.stallSyncsBelow(withDatabase ? dataDir : join(dataDir, "member", "wal"));
+    this.#revertAfter(forMs, () => {
+      if (this.#isOver || ending === "recovery" || disk.isDead || !machine.isServing) return disk.resumeSyncs();
+      this.#inject({ kind: ending, atMs: 0, target: 0, forMs: forMs / 2 }, machine);
+      const details = operator.isCorrupt(machine) ? [] : checkDrive(machine.drive);
+      const message = `the files of ${machine.name} are invalid after a stall and a power failure`;
+      if (details.length > 0) report({ checker: "storage", message, details });
+    });
   }
 
   /** @param operation - counted from now; 0 for never. */

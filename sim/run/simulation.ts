@@ -23,6 +23,7 @@ import type { Plan } from "../plan/plan.ts";
 import { contestPrefix } from "../workload/impatient-waiter.ts";
 import { repeatRequestIds, resetClockAtBoot } from "../world/colliding-ids.ts";
 import type { Machine } from "../world/machine.ts";
+import { observeApplyAhead } from "../world/observe-apply-ahead.ts";
 import { observeCompactions } from "../world/observe-compactions.ts";
 import { observeLeaderLeases } from "../world/observe-leader-leases.ts";
 import { LockCallObserver } from "../world/observe-lock-calls.ts";
@@ -105,7 +106,14 @@ class Simulation {
     const logEvent = (line: string): void => void state.eventLog.push(line);
     const report = (violation: Violation): void => state.report(violation);
     const memberFlags = (machine: Machine, cluster: string, clusterState: "new" | "existing"): string[] =>
-      flagsOf(machine, [`--initial-cluster=${cluster}`, `--initial-cluster-state=${clusterState}`, ...plan.flags]);
+      flagsOf(machine, [
+        `--initial-cluster=${cluster}`,
+        `--initial-cluster-state=${clusterState}`,
+        ...(plan.applyAhead?.[world.machines.indexOf(machine) % plan.applyAhead.length] === true
+          ? ["--quorate-apply-ahead"]
+          : []),
+        ...plan.flags,
+      ]);
     const initialMembers = Array.from({ length: plan.members }, (_, position) => world.addMachine(`m${position + 1}`));
     for (const machine of initialMembers) machine.flags = memberFlags(machine, initialClusterOf(initialMembers), "new");
     const operator = new Operator(
@@ -145,6 +153,7 @@ class Simulation {
     return [
       limitSegments(this.#plan.segmentSize),
       observeRaft(this.#raft),
+      ...observeApplyAhead(this.#world, (violation) => this.#state.report(violation)),
       observeLeaderLeases(this.#raft, this.#world),
       observeRevisions(this.#revisions),
       observeCompactions(operations, now),

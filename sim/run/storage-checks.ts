@@ -32,6 +32,9 @@ export function checkDrive(drive: VirtualDrive): string[] {
     if (database.consistentIndex > last) {
       return [`the database has applied entry ${database.consistentIndex}, but the WAL ends at ${last}`];
     }
+    const { term = database.term } = contents.entries.find(({ index }) => index === database.consistentIndex) ?? {};
+    if (term < database.term)
+      return [`the WAL has an overwritten entry at ${database.consistentIndex}, the applied index`];
     if (database.consistentIndex < from.index && !isReceived) {
       return [`the database has applied entry ${database.consistentIndex}, but the WAL begins after ${from.index}`];
     }
@@ -51,23 +54,27 @@ export function checkImage(bytes: Uint8Array): string[] {
   return openAndCheck(disk, "/image").faults;
 }
 
-function openAndCheck(disk: VirtualDisk, path: string): { faults: string[]; consistentIndex: number } {
+function openAndCheck(disk: VirtualDisk, path: string): { faults: string[]; consistentIndex: number; term: number } {
   try {
     const db = BoltDb.open(disk, path, { readOnly: true });
     try {
-      return { faults: checkDatabase(db), consistentIndex: consistentIndexOf(db) };
+      return {
+        faults: checkDatabase(db),
+        consistentIndex: metaNumberOf(db, metaKeys.consistentIndex),
+        term: metaNumberOf(db, metaKeys.term),
+      };
     } finally {
       db.close();
     }
   } catch (error) {
-    return { faults: [messageOf(error)], consistentIndex: 0 };
+    return { faults: [messageOf(error)], consistentIndex: 0, term: 0 };
   }
 }
 
-function consistentIndexOf(db: BoltDb): number {
+function metaNumberOf(db: BoltDb, key: Uint8Array): number {
   const tx = db.begin(false);
   try {
-    const value = tx.bucket(buckets.meta.bytes)?.get(metaKeys.consistentIndex);
+    const value = tx.bucket(buckets.meta.bytes)?.get(key);
     return value === undefined ? 0 : Number(Buffer.from(value).readBigUInt64BE());
   } finally {
     tx.rollback();
