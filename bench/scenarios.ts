@@ -127,13 +127,15 @@ export const scenarios = {
     },
   },
   "slow-disks": {
-    summary: "Latency with delayed fsyncs and peer traffic, and with one slow disk; needs Go and strace",
+    summary: "Latency with delayed fsyncs and peer traffic, and with one slow or hung disk; needs Go, cc and strace",
     options: {
       "fsync-ms": withDefault(count, 5),
       "slow-fsync-ms": withDefault(count, 100),
       "round-trip-ms": withDefault(nonNegative, 2),
-      rate: withDefault(positive, 200),
+      // 200 of them are writes.
+      rate: withDefault(positive, 286),
       seconds: withDefault(positive, 15, 5),
+      "hang-seconds": withDefault(positive, 30, 3),
       rounds,
       quick: flag,
       ...servers,

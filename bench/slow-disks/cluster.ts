@@ -1,9 +1,10 @@
 /** Three members with mutual TLS. strace delays their fsyncs, and they reach each other only through a relay that delays the traffic. */
 import assert from "node:assert/strict";
-import { mkdtempSync } from "node:fs";
+import { mkdtempSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { methods } from "../../src/client/methods.ts";
 import type { Client } from "../../src/client/tools/client.ts";
+import { DiskStall, type StalledCalls } from "../../test/support/disk-stall.ts";
 import { eventually } from "../../test/support/eventually.ts";
 import { freePorts, ServerProcess } from "../../test/support/process.ts";
 import { connect } from "../connect.ts";
@@ -18,12 +19,16 @@ interface DelayedClusterOptions {
   /** By member. */
   readonly fsyncsMs: readonly number[];
   readonly roundTripMs: number;
+  /** Lets {@link DelayedCluster.withHungDisk} work. */
+  readonly canHang: boolean;
 }
 
 export interface DelayedCluster {
   readonly ports: readonly number[];
   /** Runs `measure` while this member leads. @throws if an election happened, or if the fsyncs were not delayed. */
   withLeader<Result>(member: number, measure: () => Promise<Result>): Promise<Result>;
+  /** Runs `measure` while those calls of member 0 hang. @returns its result, and the member's peak resident memory. */
+  withHungDisk<Result>(calls: StalledCalls, measure: () => Promise<Result>): Promise<[Result, peakBytes: number]>;
   stop(): Promise<void>;
 }
 
@@ -49,6 +54,7 @@ export async function startDelayedCluster(options: DelayedClusterOptions): Promi
     peerUrl: "",
   });
   const initialCluster = relayPorts.map((port, member) => `m${member}=${urlOf(port)}`).join(",");
+  const stall = options.canHang ? new DiskStall(mkdtempSync(join(work, "stall-"))) : undefined;
   const servers = await Promise.all(
     fsyncsMs.map((fsyncMs, member) => {
       const folder = mkdtempSync(join(work, "member-"));
@@ -60,7 +66,11 @@ export async function startDelayedCluster(options: DelayedClusterOptions): Promi
         listenPeerUrl: urlOf(peerPorts[member]),
         initialCluster,
       };
-      const delayed = withDelayedFsyncs(contender, fsyncMs, join(folder, "trace"));
+      const delayed = withDelayedFsyncs(
+        { ...contender, env: { ...contender.env, ...stall?.env } },
+        fsyncMs,
+        join(folder, "trace"),
+      );
       return RunningServer.startAt(delayed, folder, addresses, { tls, isMutual: true, isSplit: false });
     }),
   );
@@ -74,6 +84,20 @@ export async function startDelayedCluster(options: DelayedClusterOptions): Promi
       for (const [each, port] of metricsPorts.entries())
         assert.ok((await meanFsyncMs(port)) >= fsyncsMs[each], `the fsyncs of m${each} were not delayed`);
       return result;
+    },
+    async withHungDisk(calls, measure) {
+      assert.ok(stall !== undefined, "the members have the library");
+      stall.begin(calls, servers[0].folder);
+      const result = await measure().finally(() => stall.end());
+      const status = readFileSync(`/proc/${servers[0].pid}/status`, "utf8");
+      const isDurable = async (): Promise<boolean> => {
+        const { raftIndex, raftAppliedIndex } = await statusOf(clients[0]);
+        return raftIndex === raftAppliedIndex;
+      };
+      const hasStalled = /^quorate_server_disk_stalls_total.* [1-9]/m.test(await metricsOf(metricsPorts[0]));
+      assert.ok(hasStalled, "the disk of m0 did not stall");
+      await eventually("m0 has caught up", isDurable);
+      return [result, Number(/^VmHWM:\s*(\d+)/m.exec(status)?.[1]) * 1024];
     },
     async stop() {
       for (const client of clients) client.close();
@@ -103,8 +127,12 @@ function moveLeader(clients: readonly Client[], member: number): Promise<bigint>
   });
 }
 
+async function metricsOf(metricsPort: number): Promise<string> {
+  return (await fetch(`http://127.0.0.1:${metricsPort}/metrics`)).text();
+}
+
 async function meanFsyncMs(metricsPort: number): Promise<number> {
-  const metrics = await (await fetch(`http://127.0.0.1:${metricsPort}/metrics`)).text();
+  const metrics = await metricsOf(metricsPort);
   const [sum, count] = ["sum", "count"].map((suffix) =>
     Number(new RegExp(`^etcd_disk_wal_fsync_duration_seconds_${suffix} (.+)`, "m").exec(metrics)?.[1]),
   );

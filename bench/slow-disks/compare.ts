@@ -24,13 +24,25 @@ const cases: readonly { isSlow: boolean; leader: number; rows: Record<string, nu
     },
   },
 ];
+/** Only a member that applies ahead serves meanwhile. */
+const hangs = (["syncs", "writes"] as const).flatMap((calls) =>
+  ["leader", "follower"].map((role, leader) => ({ calls, leader, row: `All ${calls} of the ${role} hang` })),
+);
+const appliesAhead = "quorate with apply-ahead";
 const objects = { pods: 2_000, nodes: 0 };
 /** Lets V8 compile the hot code. */
 const warmUp = { name: "warm-up", operation: "interleaved", total: 7_200, rate: 600 } as const;
 
 export async function slowDisks(options: OptionsOf<"slow-disks">): Promise<Sample[]> {
   if (spawnSync("strace", ["--version"]).status !== 0) throw new UsageError("slow-disks needs strace");
-  const servers = serversOf(options);
+  const servers = serversOf(options).flatMap(([name, contender]): Server[] => {
+    if (name !== "quorate") return [[name, contender]];
+    const args = [...contender.args, "--quorate-apply-ahead", "--quorate-memory-limit=1GiB"];
+    return [
+      [name, contender],
+      [appliesAhead, { ...contender, args }],
+    ];
+  });
   const executable = buildGenerator();
   const samples = await alternate(servers, options.rounds, async function* (server) {
     for (const isSlow of [false, true]) yield* runCluster(options, executable, server, isSlow);
@@ -46,6 +58,13 @@ export async function slowDisks(options: OptionsOf<"slow-disks">): Promise<Sampl
   console.log(
     `Each cell is ${names.join(" / ")} in ms, as the median of the rounds. Node.js ${process.versions.node}.`,
   );
+  if (!names.includes(appliesAhead)) return samples;
+  const hangFigures = Object.keys(samples.find(({ load }) => load === hangs[0].row)!.values);
+  const worst = (row: string, figure: string): string =>
+    Math.max(...valuesOf(samples, appliesAhead, row, figure)).toFixed(0);
+  const hangLines = hangs.map(({ row }) => [row, ...hangFigures.map((figure) => worst(row, figure))]);
+  console.log(`\n${markdownTable([[`For ${options["hang-seconds"]} s`, ...hangFigures], ...hangLines])}\n`);
+  console.log(`Each cell is for ${appliesAhead} at that member, as the maximum of the rounds.`);
   return samples;
 }
 
@@ -58,7 +77,8 @@ async function* runCluster(
   const { work, rate, seconds, "fsync-ms": fsyncMs, "round-trip-ms": roundTripMs } = options;
   const tls = makeCertificate(work);
   const fsyncsMs = [isSlow ? options["slow-fsync-ms"] : fsyncMs, fsyncMs, fsyncMs];
-  const cluster = await startDelayedCluster({ contender, work, tls, executable, fsyncsMs, roundTripMs });
+  const canHang = server === appliesAhead && !isSlow;
+  const cluster = await startDelayedCluster({ contender, work, tls, executable, fsyncsMs, roundTripMs, canHang });
   const generator = new Generator(executable, cluster.ports, tls, objects);
   const load = { ...warmUp, name: "measurement", total: Math.ceil(rate * seconds), rate, isPoisson: true };
   try {
@@ -69,6 +89,14 @@ async function* runCluster(
       if (retries > 0) console.log(`${server}: ${retries} requests failed and were retried.`);
       for (const [row, members] of Object.entries(rows))
         yield { load: row, server, values: figuresAt(members, latenciesMs) };
+    }
+    for (const { calls, leader, row } of canHang ? hangs : []) {
+      const longer = { ...load, total: Math.ceil(rate * options["hang-seconds"]) };
+      const measure = () => cluster.withHungDisk(calls, () => generator.run(longer));
+      const [{ latenciesMs, retries }, peakBytes] = await cluster.withLeader(leader, measure);
+      const longestMs = Math.max(...latenciesMs.filter((_, number) => number % 3 === 0));
+      const values = { "Longest request": longestMs, "Failed requests": retries, "Peak MiB": peakBytes / 2 ** 20 };
+      yield { load: row, server, values: { ...figuresAt([0], latenciesMs), ...values } };
     }
   } finally {
     generator.stop();
