@@ -13,6 +13,20 @@ export abstract class Wait {
   abstract readonly error: Error | undefined;
   /** Also waits for the read-ahead, and ignores its errors. For a reader that needs all of it, and would otherwise read it again. */
   awaitsAll = false;
+  /** The read-ahead is the next rows of a list, so the wait may take a turn (platform/read-turns.ts). */
+  isForList = false;
+  /** Also waits for the read-ahead, until {@link expire}. Set it before {@link begin}. */
+  hasTurn = false;
+  /** Whether so many others are reading that anything beyond the reader's next step would be evicted unused. */
+  isMemoryContended(): boolean {
+    return false;
+  }
+  /** The fraction of the memory for reads that a turn would take; 0 if the wait needs no turn. */
+  turnFraction(): number {
+    return 0;
+  }
+  /** Stops waiting for the read-ahead, because the turn has reached its deadline. */
+  expire?(): void;
   /**
    * Calls `resume` when the read completes, but never before this returns or after {@link release}. Replaces an earlier
    * `resume`.
@@ -108,6 +122,7 @@ export function readingEach(
     return at;
   };
   const addRest = (wait: Wait): void => {
+    wait.isForList = true;
     const end = Math.min(to, at + aheadPositionsMax);
     for (let ahead = at; ahead < end && readAhead(wait, ahead);) ahead++;
   };

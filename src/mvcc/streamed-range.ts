@@ -40,6 +40,9 @@ export class StreamedRange implements SlowReader {
   /** Revisions that were looked up. Entries from `#next` onward are not yet returned. */
   #found = new RevisionList();
   #next = 0;
+  /** The pairs returned so far, to estimate how many more a call will visit. */
+  #visitedPairs = 0;
+  #visitedBytes = 0;
   #view: PinnedView | undefined;
 
   /** @throws {EtcdError} `compacted`, `futureRevision`. */
@@ -96,14 +99,22 @@ export class StreamedRange implements SlowReader {
         return false;
       }
       bytes += pair.length;
+      this.#visitedPairs++;
+      this.#visitedBytes += pair.length;
       this.#next++;
       this.remaining--;
       visit(pair);
       return needsMore();
     };
+    const readAhead = (wait: Wait, at: number): boolean => {
+      const pairs = at - this.#next;
+      const isForLaterCall =
+        pairs >= this.remaining - leftAfter || pairs * this.#visitedBytes > (bytesMax - bytes) * this.#visitedPairs;
+      return !(isForLaterCall && wait.isMemoryContended()) && this.#readAhead(wait, at);
+    };
     for (let hasScanned = false; needsMore();) {
       if (this.#next < this.#found.length) {
-        yield* readingEach(this.#next, this.#found.length, read, (wait, at) => this.#readAhead(wait, at));
+        yield* readingEach(this.#next, this.#found.length, read, readAhead);
         continue;
       }
       if (hasScanned) break;

@@ -13,6 +13,7 @@ import { asError } from "../base/errors.ts";
 import { type Steps, WorkMeter } from "../base/steps.ts";
 import type { Wait } from "../base/waits.ts";
 import type { Clock } from "./clock.ts";
+import { ReadTurns } from "./read-turns.ts";
 import { RoundRobin } from "./round-robin.ts";
 
 export interface Job {
@@ -90,6 +91,7 @@ export class Slicer {
   readonly #waiting = new RoundRobin<string, Task>();
   /** The shares that have waiting jobs or used turns, in round-robin order. */
   readonly #shares = new Set<Share>();
+  readonly #readTurns: ReadTurns<Share | string>;
   #isShareNext = false;
   #spentMs = 0;
   #spentSteps = 0;
@@ -98,6 +100,7 @@ export class Slicer {
 
   constructor(clock: Clock) {
     this.#clock = clock;
+    this.#readTurns = new ReadTurns(clock);
   }
 
   /**
@@ -224,7 +227,16 @@ export class Slicer {
   }
 
   #stepAfter(wait: Wait, task: Task): void {
-    wait.begin(() => this.#enqueue(task));
+    if (wait.turnFraction() === 0) return wait.begin(() => this.#enqueue(task));
+    const { operation, share } = task;
+    this.#readTurns.begin(share?.isContended === true ? share : operation, wait, (endTurn) => {
+      const advance = (): boolean => {
+        if (task.advance(task)) this.#enqueue(task);
+        endTurn?.();
+        return false;
+      };
+      this.#enqueue({ operation, share, advance });
+    });
   }
 
   #step<T>(task: Task, job: SteppedJob<T>): boolean {

@@ -21,6 +21,8 @@ const gapBlocksMax = 4;
 const aheadBlocksMax = 240;
 /** Maximum concurrent reads of needed blocks. Further waits queue without taking memory. */
 const neededReadsMax = 256;
+/** A list with less read-ahead takes no turn, so a get or a short list never queues behind long lists. */
+const turnBlocksMin = 16;
 
 /** Consecutive blocks that are read with one call. */
 interface Extent {
@@ -44,6 +46,8 @@ export class StagedFile {
   readonly #blocks = new Map<number, Extent>();
   readonly #idle = new Set<Extent>();
   readonly #queued = new Set<ReadWait>();
+  /** Extents in flight that have outlasted a turn. */
+  readonly #overdue = new Set<Extent>();
   /** Memory of all extents, and of the idle extents. */
   #bytes = 0;
   #idleBytes = 0;
@@ -143,6 +147,26 @@ export class StagedFile {
     else this.#read(wait);
   }
 
+  get isContended(): boolean {
+    return this.busyBytes > this.#bytesMax / 8;
+  }
+
+  /** While a read may be hung, lists wait only for the blocks that they need now, and not for each other. */
+  turnFraction(blocks: number): number {
+    const needsTurn = blocks >= turnBlocksMin && this.#overdue.size === 0 && !this.#isClosed;
+    return needsTurn ? Math.min((blocks * blockBytes) / this.#bytesMax, 1) : 0;
+  }
+
+  expire(wait: ReadWait): void {
+    for (const [at, extent] of wait.extents.entries()) {
+      if (extent.waiting === undefined) continue;
+      this.#overdue.add(extent);
+      if (at < wait.neededExtents) continue;
+      extent.waiting.splice(extent.waiting.indexOf(wait), 1);
+      if (--wait.pending === 0) wait.end(undefined);
+    }
+  }
+
   release(wait: ReadWait): void {
     this.#queued.delete(wait);
     for (const extent of wait.extents.splice(0)) {
@@ -180,27 +204,29 @@ export class StagedFile {
   #read(wait: ReadWait): void {
     if (wait.awaitsAll) wait.mergeRanges();
     const { ranges } = wait;
-    for (let at = 0; at < ranges.length && !this.#isClosed; at += 2)
+    for (let at = 0; at < ranges.length && !this.#isClosed; at += 2) {
       this.#cover(wait, ranges[at], ranges[at + 1], at === 0);
+      if (at === 0) wait.neededExtents = wait.extents.length;
+    }
     if (wait.pending === 0) void Promise.resolve().then(() => wait.end(undefined));
   }
 
   /** Makes the wait hold the blocks `[from, to)`, and reads the missing ones. */
   #cover(wait: ReadWait, from: number, to: number, isNeeded: boolean): void {
-    const isAwaited = isNeeded || wait.awaitsAll;
+    const isUrgent = isNeeded || wait.awaitsAll;
     for (let block = from; block < to;) {
-      let extent = this.#usable(block, isAwaited);
+      let extent = this.#usable(block, isUrgent);
       if (extent === undefined) {
         const freeBlocks = isNeeded ? extentBlocksMax : blockAt(this.#bytesMax - this.busyBytes);
         if (freeBlocks <= 0) return;
         const limit = Math.min(to, block + Math.min(extentBlocksMax, freeBlocks));
         let end = block + 1;
-        while (end < limit && this.#usable(end, isAwaited) === undefined) end++;
-        extent = this.#fetch(block, end - block, isNeeded ? wait : undefined, isAwaited ? "needed" : "ahead");
+        while (end < limit && this.#usable(end, isUrgent) === undefined) end++;
+        extent = this.#fetch(block, end - block, isNeeded ? wait : undefined, isUrgent ? "needed" : "ahead");
       }
       if (extent.holders++ === 0 && this.#idle.delete(extent)) this.#idleBytes -= extent.bytes.length;
       wait.extents.push(extent);
-      if (isAwaited && extent.waiting !== undefined) {
+      if ((isUrgent || wait.hasTurn) && extent.waiting !== undefined) {
         extent.waiting.push(wait);
         wait.pending++;
       }
@@ -209,7 +235,7 @@ export class StagedFile {
     }
   }
 
-  /** A reader does not wait for read-ahead, which may queue behind hung reads or include a hung block. */
+  /** A block that is needed now is not taken from read-ahead in flight, which may queue behind hung reads or include a hung block. */
   #usable(block: number, isNeeded: boolean): Extent | undefined {
     const extent = this.#blocks.get(block);
     return isNeeded && extent?.isAhead === true && extent.waiting !== undefined ? undefined : extent;
@@ -250,6 +276,7 @@ export class StagedFile {
   #ended(extent: Extent, owner: ReadWait | undefined, error: Error | undefined): void {
     const waiting = extent.waiting!;
     extent.waiting = undefined;
+    this.#overdue.delete(extent);
     if (extent.holders === 0) this.#becomeIdle(extent);
     if (owner !== undefined) {
       this.#neededReads--;
@@ -314,6 +341,8 @@ export class ReadWait extends Wait {
   /** Pairs of block numbers, `[from, to)`: the needed range, then the ranges to read ahead. */
   readonly ranges: number[];
   readonly extents: Extent[] = [];
+  /** How many of the first extents hold the needed range. */
+  neededExtents = 0;
   /** Awaited extents in flight. */
   pending = 0;
   #aheadBlocks = 0;
@@ -356,6 +385,20 @@ export class ReadWait extends Wait {
     if (this.isDone) void Promise.resolve().then(() => this.#notify());
     else if (!this.#hasBegun) this.file.start(this);
     this.#hasBegun = true;
+  }
+
+  override isMemoryContended(): boolean {
+    return this.file.isContended;
+  }
+
+  override turnFraction(): number {
+    const isEligible = this.isForList && !this.awaitsAll && !this.#hasBegun && !this.#isReleased;
+    return isEligible ? this.file.turnFraction(this.#aheadBlocks) : 0;
+  }
+
+  override expire(): void {
+    if (this.hasTurn) this.file.expire(this);
+    this.hasTurn = false;
   }
 
   end(error: Error | undefined): void {
