@@ -1,25 +1,30 @@
 /**
- * HashKV of a database that no store is open on, in steps. The database is only read.
+ * HashKV of a database that no store is open on, in the pass that builds its index. The database is only read.
  *
- * A row at or below the compact revision counts only if no later row has its key (hash.ts). A finished compaction leaves one
- * such row per key. So one pass suffices if it reads the later rows first, and the two checksums are then combined.
+ * A row at or below the compact revision counts only if no later row has its key (hash.ts), which is known only after the pass.
+ * The checksum is linear, so those rows are all summed, and the superseded ones are then taken out.
  */
+import { CorruptionError } from "../base/corruption.ts";
+import { combineCrc32c, updateCrc32c } from "../base/crc32c.ts";
 import { failpointsOff } from "../base/failpoints.ts";
 import type { HashSeed } from "../base/key-hash.ts";
+import { PagedNumbers } from "../base/paged-numbers.ts";
 import type { Steps, WorkMeter } from "../base/steps.ts";
 import { reading, type Waits } from "../base/waits.ts";
-import type { RowPosition, RowVisitor } from "../storage/backend/bucket.ts";
-import { scanRows } from "../storage/backend/scan-bucket.ts";
+import { rowKeySize, writeRowKey } from "../storage/backend/row-key.ts";
 import { readFinishedCompact, readScheduledCompact } from "../storage/backend/schema.ts";
 import { Core } from "./core.ts";
 import { HashJob, type KeyValueHash, RowHasher } from "./hash.ts";
 import { KeyIndex } from "./index/key-index.ts";
 import { noLeases } from "./lease-book.ts";
-import { restore } from "./restore.ts";
+import { type LoadedIndex, restore, type RestoreSource } from "./restore.ts";
 import type { RowStore } from "./row-store.ts";
-import { PairReader } from "./stored-pair.ts";
+import { lengthOfRow } from "./stored-pair.ts";
 
-type BackendHash = KeyValueHash & { readonly keyCount: number };
+export interface HashedBackend {
+  readonly hash: KeyValueHash & { readonly keyCount: number };
+  readonly loaded: LoadedIndex;
+}
 
 /** The revisions that {@link hashBackend} reports, without a scan. */
 export function* hashedRevisions(rows: RowStore): Waits<Omit<KeyValueHash, "hash">> {
@@ -28,79 +33,80 @@ export function* hashedRevisions(rows: RowStore): Waits<Omit<KeyValueHash, "hash
   return { revision: Math.max(newest, compactRevision, 1), compactRevision };
 }
 
-/** Hashes at the newest revision. @throws {CorruptionError} from a step, when a page or row cannot be decoded. */
-export function* hashBackend(rows: RowStore, meter: WorkMeter, seed: HashSeed): Steps<BackendHash> {
-  return (yield* hashInOnePass(rows, meter, seed)) ?? (yield* indexThenHash(rows, meter, seed));
+/**
+ * Hashes at the newest revision. It takes a second pass if a compaction has left rows to delete, or hash.ts may find that no
+ * key exists.
+ *
+ * @throws {CorruptionError} from a step, when a page or row cannot be decoded.
+ */
+export function* hashBackend(
+  rows: RowStore,
+  meter: WorkMeter,
+  seed: HashSeed,
+  source: Pick<RestoreSource, "leases" | "warn">,
+): Steps<HashedBackend> {
+  const { revision, compactRevision } = yield* hashedRevisions(rows);
+  const index = new KeyIndex(seed);
+  const core = new Core({ rows, index, leases: noLeases, failpoints: failpointsOff, meter });
+  const [earlier, later] = [new CompactedRows(), new RowHasher()];
+  const unfinished = yield* restore(core, {
+    ...source,
+    rows,
+    rowsPerStep: 2 * meter.unitsPerStep,
+    onRow: (slot, main, sub, isTombstone, value) => {
+      if (main > compactRevision) later.add(main, sub, isTombstone, value);
+      else earlier.add(slot, main, sub, isTombstone, value);
+    },
+  });
+  if (core.currentRevision !== revision)
+    throw new CorruptionError({ path: "bucket key" }, `its scan ends at ${core.currentRevision}, not at ${revision}`);
+  const loaded = { index, currentRevision: revision, compactRevision: core.compactRevision, unfinished };
+  core.compactRevision = compactRevision;
+  const hash =
+    earlier.hasOneRowPerKey && (yield* hasOlderKey(index, revision, meter))
+      ? later.sumAfter(yield* earlier.sumOfCurrent(index, meter))
+      : (yield* new HashJob(core, 0, undefined).run(meter)).hash;
+  return { hash: { hash, revision, compactRevision, keyCount: index.liveCount }, loaded };
 }
 
-/** @returns undefined if a compaction has left rows to delete, or hash.ts may find that no key exists. */
-function* hashInOnePass(rows: RowStore, meter: WorkMeter, seed: HashSeed): Steps<BackendHash | undefined> {
-  const { revision, compactRevision } = yield* hashedRevisions(rows);
-  if (compactRevision !== (readFinishedCompact(rows) ?? -1)) return undefined;
-  const [index, pair] = [new KeyIndex(seed), new PairReader()];
-  const [earlier, later] = [new RowHasher(), new RowHasher()];
-  const boundary = { main: compactRevision + 1, sub: 0 };
-  index.beginLoad();
-  yield* scanInSteps(rows, meter, boundary, (main, sub, isTombstone, value) => {
-    index.load(pair.read(value).key, main, sub, isTombstone, main, 1, false, 0);
-    later.add(main, sub, isTombstone, value);
-    return true;
-  });
-  const laterSlots = index.slotCount;
-  let rowsBeyond = 0;
-  const isComplete = yield* scanInSteps(rows, meter, { main: 0, sub: 0 }, (main, sub, isTombstone, value) => {
-    // The first such row may have a corrupt revision. Only moving past it makes the cursor check the order.
-    if (main > compactRevision) return ++rowsBeyond < 2;
-    const { key } = pair.read(value);
-    const slot = index.find(key);
-    if (slot >= 0) return slot < laterSlots;
-    index.load(key, main, sub, isTombstone, main, 1, false, 0);
-    if (!isTombstone) earlier.add(main, sub, isTombstone, value);
-    return true;
-  });
-  if (!isComplete && rowsBeyond === 0) return undefined;
-  let keyCount = 0;
-  let hasOlderKey = false;
+function* hasOlderKey(index: KeyIndex, revision: number, meter: WorkMeter): Steps<boolean> {
   for (let slot = 0; slot < index.slotCount; slot++) {
-    if (index.findAt(slot, revision)) {
-      keyCount++;
-      hasOlderKey ||= index.foundMain < revision;
-    }
+    if (index.findAt(slot, revision) && index.foundMain < revision) return true;
     if (meter.spend()) yield;
   }
-  return hasOlderKey ? { hash: earlier.sumFollowedBy(later), revision, compactRevision, keyCount } : undefined;
+  return false;
 }
 
-/** @returns false if the visitor stopped the scan. */
-function* scanInSteps(rows: RowStore, meter: WorkMeter, start: RowPosition, visit: RowVisitor): Steps<boolean> {
-  let isAccepted = true;
-  for (let next: RowPosition | undefined = start; next !== undefined;) {
-    const from: RowPosition = next;
-    next = undefined;
-    let isSpent = false;
-    const visitUntilSpent: RowVisitor = (main, sub, isTombstone, value) => {
-      if (isSpent) {
-        next = { main, sub };
-        return false;
-      }
-      isSpent = meter.spendBytes(value.length);
-      return (isAccepted = visit(main, sub, isTombstone, value));
-    };
-    yield* scanRows(() => rows, { from, to: undefined, mode: "transient" }, visitUntilSpent);
-    yield;
+/** The rows at or below the compact revision. A finished compaction leaves one per key, so row n has slot n of the index. */
+class CompactedRows {
+  hasOneRowPerKey = true;
+  /** Element n is the checksum of the first n rows. Tombstones never count, and add nothing. */
+  readonly #sums = new PagedNumbers(Uint32Array);
+  readonly #key = new Uint8Array(rowKeySize);
+  #count = 0;
+
+  add(slot: number, main: number, sub: number, isTombstone: boolean, value: Uint8Array): void {
+    this.hasOneRowPerKey &&= slot === this.#count;
+    if (!this.hasOneRowPerKey) return;
+    const before = this.#sums.get(this.#count++);
+    writeRowKey(this.#key, 0, main, sub, false);
+    this.#sums.set(this.#count, isTombstone ? before : updateCrc32c(updateCrc32c(before, this.#key), value));
   }
-  return isAccepted;
-}
 
-function* indexThenHash(rows: RowStore, meter: WorkMeter, seed: HashSeed): Steps<BackendHash> {
-  const core = new Core({ rows, index: new KeyIndex(seed), leases: noLeases, failpoints: failpointsOff, meter });
-  const unfinished = yield* restore(core, {
-    rows,
-    leases: noLeases,
-    rowsPerStep: meter.unitsPerStep,
-    warn: () => undefined,
-  });
-  if (unfinished !== undefined) core.compactRevision = unfinished;
-  const hash = yield* new HashJob(core, 0, undefined).run(meter);
-  return { ...hash, keyCount: core.index.liveCount };
+  /** The sum of a {@link RowHasher} that was given the rows whose keys have no later row. */
+  *sumOfCurrent(index: KeyIndex, meter: WorkMeter): Steps<number> {
+    let { sum } = new RowHasher();
+    for (let slot = 0, first = 0, bytes = 0; slot <= this.#count; slot++) {
+      if (slot === this.#count || index.olderRevisions(slot) > 0) {
+        // Appends the rows `[first, slot)`. The xor cancels the rows before them.
+        if (bytes > 0) sum = combineCrc32c(sum ^ this.#sums.get(first), this.#sums.get(slot), bytes);
+        first = slot + 1;
+        bytes = 0;
+      } else if (index.isLive(slot)) {
+        bytes += rowKeySize + lengthOfRow(index.liveBytes(slot));
+      }
+      if (meter.spend()) yield;
+    }
+    return sum;
+  }
 }

@@ -52,10 +52,10 @@ export class RowHasher {
     return updateCrc32c(this.#sum, this.#pending ?? emptyBytes, 0, this.#pendingBytes);
   }
 
-  /** The sum as if the rows of `later` had been added too. */
-  sumFollowedBy(later: RowHasher): number {
+  /** The sum as if the rows of another hasher, whose sum is `earlier`, had been added first. */
+  sumAfter(earlier: number): number {
     // Both sums begin with the bucket name. The checksum is linear, so the xor cancels it in the second.
-    return combineCrc32c(this.sum ^ updateCrc32c(0, bucketName), later.sum, later.#summedBytes + later.#pendingBytes);
+    return combineCrc32c(earlier ^ updateCrc32c(0, bucketName), this.sum, this.#summedBytes + this.#pendingBytes);
   }
 
   add(main: number, sub: number, isTombstone: boolean, value: Uint8Array): void {

@@ -9,6 +9,7 @@ import type { BackendReader, RowPosition, RowVisitor } from "../storage/backend/
 import { scanRows } from "../storage/backend/scan-bucket.ts";
 import { readFinishedCompact, readScheduledCompact } from "../storage/backend/schema.ts";
 import { type Core, requireRow } from "./core.ts";
+import type { KeyIndex } from "./index/key-index.ts";
 import type { LeaseBook } from "./lease-book.ts";
 import { sizeOfRow } from "./stored-pair.ts";
 
@@ -25,6 +26,16 @@ export interface RestoreSource {
   /** Rows read between two yields. */
   readonly rowsPerStep?: number;
   readonly warn: (message: string, fields: Record<string, unknown>) => void;
+  /** Called once for each row, in order. @param slot - the result of `KeyIndex.load`. */
+  readonly onRow?: (slot: number, main: number, sub: number, isTombstone: boolean, value: Uint8Array) => void;
+}
+
+/** What {@link restore} has built, apart from its core. */
+export interface LoadedIndex {
+  readonly index: KeyIndex;
+  readonly currentRevision: number;
+  readonly compactRevision: number;
+  readonly unfinished: number | undefined;
 }
 
 /**
@@ -54,7 +65,7 @@ interface Loaded {
 }
 
 function* loadRows({ index, pair: reader }: Core, source: RestoreSource): Steps<Loaded> {
-  const { rows, leases, rowsPerStep = rowsPerStepDefault } = source;
+  const { rows, leases, onRow, rowsPerStep = rowsPerStepDefault } = source;
   const orphans: number[] = [];
   let hasLeases = false;
   let next: RowPosition | undefined = { main: 1, sub: 0 };
@@ -75,6 +86,7 @@ function* loadRows({ index, pair: reader }: Core, source: RestoreSource): Steps<
       assert(main >= newest, "rows are read in the order of their revisions");
       hasLeases ||= hasLease;
       if (hasLeases && slot >= 0 && !leases.attach(pair.lease, slot) && hasLease) orphans.push(slot);
+      onRow?.(slot, main, sub, isTombstone, value);
       newest = main;
       return true;
     };

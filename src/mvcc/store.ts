@@ -39,7 +39,7 @@ import { leasedKeys } from "./leased-keys.ts";
 import { serveRange, readKey } from "./range.ts";
 import { type StoreResult, ReadView } from "./read-view.ts";
 import type { ReserveMemory } from "./response-memory.ts";
-import { restore } from "./restore.ts";
+import { type LoadedIndex, restore } from "./restore.ts";
 import type { RowStore } from "./row-store.ts";
 import { StreamedRange } from "./streamed-range.ts";
 import { applyDeleteRange, applyPut, applyPutInSteps, applyTxn, currentRow, readTxn } from "./txn.ts";
@@ -116,17 +116,20 @@ export class Store {
    * @param rows - that database. The store's own `RowStore` must use it by the time the result is adopted.
    * @param leases - its leases, to attach keys to; the lessor must switch to them in the same event loop iteration as
    *   {@link adopt}.
+   * @param loaded - the index of that database, if it is already built and attached to `leases`.
    * @throws {CorruptionError} from a step, when a row cannot be read.
    */
-  *prepare(rows: BackendReader, leases: Pick<LeaseBook, "attach">): Steps<PreparedStore> {
+  *prepare(rows: BackendReader, leases: Pick<LeaseBook, "attach">, loaded?: LoadedIndex): Steps<PreparedStore> {
     const { rows: ownRows, leases: ownLeases, failpoints, meter, counters, slowReaders } = this.#core;
     this.#core.isBeingReplaced = true;
     for (const reader of slowReaders) reader.pin();
     const { hashSeed, rowCacheBytes } = this.#options;
-    const index = new KeyIndex(hashSeed);
+    const index = loaded?.index ?? new KeyIndex(hashSeed);
     const core = new Core({ rows: ownRows, index, leases: ownLeases, failpoints, meter, counters, rowCacheBytes });
-    const unfinished = yield* this.#restore(core, rows, leases);
-    return { core, unfinished };
+    if (loaded === undefined) return { core, unfinished: yield* this.#restore(core, rows, leases) };
+    core.currentRevision = loaded.currentRevision;
+    core.compactRevision = loaded.compactRevision;
+    return { core, unfinished: loaded.unfinished };
   }
 
   /**

@@ -97,6 +97,8 @@ export interface FileStatus {
   readonly modifiedMs: number;
   /** The device ID. Paths with the same ID are on the same file system. */
   readonly device: number;
+  /** Distinguishes the files of a device that exist at the same time. */
+  readonly inode: number;
   /** The number of hard links. With more than one, the contents are shared with another path. */
   readonly links: number;
 }

@@ -181,7 +181,7 @@ export class EtcdMember implements Member {
       lifecycle,
       log,
     });
-    const install = new SnapshotInstall({ base, state, snapshotter, peers, publication });
+    const install = new SnapshotInstall({ base, state, snapshotter, peers, publication, verified: cluster.verified });
     this.#loop = new RaftLoop({ base, entries, peers, leadership, snapshotter, dataDir, snapshots: install });
     dataDir.isWalStalled = () => this.#loop.diskStall.isStalled && consensus.ahead.lead > 0;
     this.dataDir = dataDir;

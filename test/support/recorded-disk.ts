@@ -52,7 +52,15 @@ export class RecordedDisk implements Disk {
   }
 
   stat(path: string): FileStatus {
-    return { size: this.file(path).size(), isDirectory: false, permissions: 0o600, modifiedMs: 0, device: 0, links: 1 };
+    return {
+      size: this.file(path).size(),
+      isDirectory: false,
+      permissions: 0o600,
+      modifiedMs: 0,
+      device: 0,
+      inode: 0,
+      links: 1,
+    };
   }
 
   volume(): Promise<undefined> {

@@ -225,6 +225,7 @@ function toStatus(status: fs.Stats): FileStatus {
     permissions: status.mode & 0o7777,
     modifiedMs: status.mtimeMs,
     device: status.dev,
+    inode: status.ino,
     links: status.nlink,
   };
 }

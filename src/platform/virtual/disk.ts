@@ -80,6 +80,7 @@ export class VirtualDisk implements Disk {
       permissions: inode.permissions,
       modifiedMs: inode.modifiedMs,
       device: 0,
+      inode: inode.kind === "file" ? inode.number : 0,
       links: inode.kind === "file" ? inode.links : 1,
     };
   }

@@ -27,7 +27,10 @@ type FileChange =
 type NameChange = ReadonlyMap<string, Inode | undefined>;
 
 export class FileInode {
+  static #count = 0;
   readonly kind = "file";
+  /** Only for comparisons: it depends on earlier runs in the process. */
+  readonly number = ++FileInode.#count;
   current = new Contents();
   durable = new Contents();
   pending: FileChange[] = [];

@@ -33,6 +33,7 @@ import { SnapshotSource } from "./snapshot-source.ts";
 import { PeerHashes } from "./peer-hashes.ts";
 import { UnverifiedDatabase } from "./unverified-database.ts";
 import { SnapshotVerifier } from "./snapshot-verifier.ts";
+import { VerifiedState } from "./verified-state.ts";
 import { storageVersion, VersionMonitor } from "./version-monitor.ts";
 import { WaiterDeletions } from "./waiter-deletions.ts";
 
@@ -45,6 +46,7 @@ export class ClusterComponents {
   readonly peers: Peers;
   readonly history: HistoryCheck;
   readonly snapshots: SnapshotSource;
+  readonly verified: VerifiedState;
   readonly changes: Reconfiguration;
   readonly corruption: CorruptionCheck;
   readonly integrity: MemberIntegrity;
@@ -75,8 +77,10 @@ export class ClusterComponents {
     const hashes = new PeerHashes({ ...hashParts, clusterId, client, backend, leaderId: () => node.lead });
     const database = new UnverifiedDatabase({ ...parts, client, hashes, isIsolated });
     this.#database = database;
+    this.verified = new VerifiedState(clock);
     const verifier = new SnapshotVerifier({
       ...parts,
+      verified: this.verified,
       client,
       hashes,
       database,
@@ -251,6 +255,7 @@ export class ClusterComponents {
 
   async stop(): Promise<void> {
     this.corruption.stop();
+    this.verified.drop();
     this.#client.close();
     this.#historyClient.close();
     await this.peers.stop();

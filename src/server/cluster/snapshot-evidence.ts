@@ -4,7 +4,7 @@ import { PRESENT } from "../../hashes/collector.ts";
 import type { Comparison } from "../../hashes/comparison.ts";
 import type { PeerTarget } from "../../hashes/peer-target.ts";
 import { Membership } from "../../membership/membership.ts";
-import { hashBackend, hashedRevisions } from "../../mvcc/hash-backend.ts";
+import { type HashedBackend, hashedRevisions } from "../../mvcc/hash-backend.ts";
 import { slicerOf } from "../../platform/slicer.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import { hashKv } from "./peer-hashes.ts";
@@ -27,6 +27,8 @@ export interface ReceivedCopy {
   readonly isLocalVerified: boolean;
   /** The sender of an earlier snapshot that the present local rows contradicted, and that the witnesses did not confirm. */
   readonly suspectId: bigint | undefined;
+  /** Reads the copy when it is first called. @throws {CorruptionError} if one of its rows cannot be read. */
+  readonly hashCopy: () => Promise<HashedBackend["hash"]>;
   /** Reads both databases. */
   readonly compareRows: () => Promise<SharedRevisions>;
 }
@@ -56,7 +58,7 @@ export async function judgeCopy(parts: WitnessParts, received: ReceivedCopy): Pr
     isSenderCopy: sender.isIndependent !== true,
   };
   const mayScan = awaitsPromotion(parts, members) && scanCanConfirm(unasked, reachable.length);
-  const first = await askWitnesses(parts, copy, witnesses, mayScan);
+  const first = await askWitnesses(parts, received, witnesses, mayScan);
   const firstEvidence = evidenceOf(parts, witnesses, sender, first);
   // The local rows could not change this verdict. An upstream witness, however, may be an unverified copy of the sender.
   if (snapshotVerdict({ ...firstEvidence, isContradicted: true }) === "confirmed") {
@@ -73,7 +75,7 @@ export async function judgeCopy(parts: WitnessParts, received: ReceivedCopy): Pr
   const isUndecided =
     first.absent("omitted").length > 0 && snapshotVerdict({ ...firstEvidence, ...local }) !== "confirmed";
   const needsScan = hasDifference && isUndecided && suspectId !== senderId;
-  const found = needsScan ? await askWitnesses(parts, copy, witnesses, true) : first;
+  const found = needsScan ? await askWitnesses(parts, received, witnesses, true) : first;
   const evidence = { ...evidenceOf(parts, witnesses, sender, found), ...local };
   const verdict = snapshotVerdict(evidence);
   const judgement = { verdict, found, sender, witnesses, rows };
@@ -88,18 +90,12 @@ export async function judgeCopy(parts: WitnessParts, received: ReceivedCopy): Pr
 /** The copy is hashed even if no witness may be asked. @throws {CorruptionError} if one of its rows cannot be read. */
 async function askWitnesses(
   { base, hashes }: WitnessParts,
-  copy: Backend,
+  { copy, hashCopy }: ReceivedCopy,
   witnesses: Witnesses,
   mayScan: boolean,
 ): Promise<Comparison> {
-  const { clock, random } = base.platform;
-  const slicer = slicerOf(clock);
-  const revisions = await slicer.run("snapshot verification", hashedRevisions(copy));
-  const seed = { low: random.uint32(), high: random.uint32() };
-  const [responses, hash] = await Promise.all([
-    hashes.askEarly(witnesses, revisions, mayScan),
-    slicer.run("snapshot verification", hashBackend(copy, slicer.meter, seed)),
-  ]);
+  const revisions = await slicerOf(base.platform.clock).run("snapshot verification", hashedRevisions(copy));
+  const [responses, hash] = await Promise.all([hashes.askEarly(witnesses, revisions, mayScan), hashCopy()]);
   return hashes.confirm(witnesses, hash, mayScan, responses);
 }
 

@@ -2,8 +2,8 @@
  * Installs a snapshot received from the leader. The transport has already written its database to the snapshot
  * directory. It is persisted as a Raft snapshot and then replaces the running member's state.
  *
- *     database opened ──► leases, keys: index built concurrently ───────┬─► leases, keys, alarms, users, members
- *                         one step per event loop iteration             └─► watches catch up, peers are redialed
+ *     database opened ──► leases, keys: taken from the verification, ───┬─► leases, keys, alarms, users, members
+ *                         or else read in steps                         └─► watches catch up, peers are redialed
  *                                                                           all in one iteration
  *
  * While the new index is built the old state serves reads, and ticks, probes and peers are served. Both indexes are in
@@ -27,6 +27,7 @@ import type { Snapshotter } from "../background/snapshotter.ts";
 import { checkV2Keys } from "../apply/v2-snapshot.ts";
 import type { Peers } from "./peers.ts";
 import type { Publication } from "./publication.ts";
+import type { LoadedState, VerifiedState } from "./verified-state.ts";
 import type { MemberState } from "../apply/state.ts";
 
 /** etcd's log messages for the remaining state, which is replaced in one step. */
@@ -43,6 +44,7 @@ export interface SnapshotInstallParts {
   readonly snapshotter: Snapshotter;
   readonly peers: Peers;
   readonly publication: Publication;
+  readonly verified: VerifiedState;
 }
 
 interface Prepared {
@@ -93,12 +95,13 @@ export class SnapshotInstall {
     const fields = { "current-applied-index": applied.index, "incoming-leader-snapshot-index": metadata.index };
     const path = join(dirs.snapDir, snapshotDatabaseName(metadata.index));
     log.info("applying snapshot", { ...fields, "incoming-leader-snapshot-term": metadata.term });
-    if ((await disk.statAsync(path)) === undefined)
-      throw new CorruptionError({ path }, "the database file of a received snapshot is missing");
+    const file = await disk.statAsync(path);
+    if (file === undefined) throw new CorruptionError({ path }, "the database file of a received snapshot is missing");
+    const loaded = this.#parts.verified.take(metadata.index, file);
     await failpoints.applyBeforeOpenSnapshot?.pass();
     await state.backend.replaceBy(
       path,
-      (reader) => this.#prepare(reader, path, metadata.index),
+      (reader) => this.#prepare(reader, path, metadata.index, loaded),
       ({ store, leases, roles }) => {
         failpoints.applyAfterOpenSnapshot?.hit();
         state.consistentIndex.reload();
@@ -138,8 +141,13 @@ export class SnapshotInstall {
     if (state.membership.isRemoved(bootstrapped.memberId)) lifecycle.removed();
   }
 
-  /** Reads leases and keys of the new database, in steps, while the old state serves reads and peers. */
-  async #prepare(reader: BackendReader, path: string, index: number): Promise<Prepared> {
+  /** Reads what `loaded` lacks of the new database, in steps, while the old state serves reads and peers. */
+  async #prepare(
+    reader: BackendReader,
+    path: string,
+    index: number,
+    loaded: LoadedState | undefined,
+  ): Promise<Prepared> {
     const { state, base } = this.#parts;
     const { log, platform } = base;
     const databaseIndex = readConsistentIndex(reader);
@@ -150,8 +158,8 @@ export class SnapshotInstall {
     log.info("restoring mvcc store");
     const { clock, failpoints } = platform;
     const roles = await slicerOf(clock).run("snapshot installation", state.auth.prepare(reader));
-    const leases = await slicerOf(clock).run("snapshot installation", state.lessor.prepare(reader));
-    const store = await slicerOf(clock).run("snapshot installation", state.store.prepare(reader, leases));
+    const leases = loaded?.leases ?? (await slicerOf(clock).run("snapshot installation", state.lessor.prepare(reader)));
+    const store = await slicerOf(clock).run("snapshot installation", state.store.prepare(reader, leases, loaded?.keys));
     log.info("restored mvcc store", { "consistent-index": databaseIndex });
     // The switch itself is synchronous, so its failpoint is evaluated in advance.
     await failpoints?.applyAfterOpenSnapshot?.prepare();

@@ -11,9 +11,11 @@
  */
 import { join } from "node:path";
 import { CorruptionError } from "../../base/corruption.ts";
+import type { Steps } from "../../base/steps.ts";
 import { reading } from "../../base/waits.ts";
 import { formatId, isPublished } from "../../membership/member.ts";
 import { Membership } from "../../membership/membership.ts";
+import { type HashedBackend, hashBackend } from "../../mvcc/hash-backend.ts";
 import { slicerOf } from "../../platform/slicer.ts";
 import { Backend } from "../../storage/backend/backend.ts";
 import { readConsistentIndex } from "../../storage/backend/schema.ts";
@@ -22,16 +24,23 @@ import { WireError } from "../../wire/wire-error.ts";
 import type { SnapshotConflict } from "../contract/member.ts";
 import { compareCreatedKeys } from "./created-keys.ts";
 import { compareSharedRevisions, REVISIONS_OF_ANOTHER_HISTORY, type SharedRevisions } from "./shared-revisions.ts";
-import { type Judgement, judgeCopy } from "./snapshot-evidence.ts";
+import { type Judgement, judgeCopy, type ReceivedCopy } from "./snapshot-evidence.ts";
 import { awaitsCompactions, mismatchAdvice, mismatchFields, type WitnessParts } from "./snapshot-witnesses.ts";
 import type { UnverifiedDatabase } from "./unverified-database.ts";
+import type { LoadedState, VerifiedState } from "./verified-state.ts";
 
 /** Also limits the read-ahead of the scan. */
 const PAGE_CACHE_BYTES = 4 << 20;
 
 export interface SnapshotVerifierParts extends WitnessParts {
   readonly database: UnverifiedDatabase;
+  readonly verified: VerifiedState;
   readonly isolate: (peerId: bigint, difference: string) => void;
+}
+
+interface LoadedCopy {
+  readonly hash: HashedBackend["hash"];
+  readonly state: LoadedState;
 }
 
 export class SnapshotVerifier {
@@ -53,7 +62,12 @@ export class SnapshotVerifier {
       lifecycle,
     } = this.#parts.base;
     if (this.#parts.isIsolated(senderId)) throw new Error(`the history of ${formatId(senderId)} differs`);
+    this.#parts.verified.drop();
+    const file = await disk.statAsync(path);
     const copy = await Backend.open(disk, clock, log, path, { readOnly: true, pageCacheBytes: PAGE_CACHE_BYTES });
+    let loading: Promise<LoadedCopy> | undefined;
+    const load = (): Promise<LoadedCopy> =>
+      (loading ??= slicerOf(clock).run("snapshot verification", this.#load(copy)));
     let judgement: Judgement;
     let revision: number;
     try {
@@ -67,7 +81,7 @@ export class SnapshotVerifier {
       const isDoubtful = this.#mayPrecedeLocalCluster(copy);
       const newest = await this.#compareLocal(copy, isDoubtful ? "restored" : "newest");
       this.#rejectOtherHistory(copy, newest, senderId);
-      judgement = await this.#judge(copy, senderId);
+      judgement = await this.#judge(copy, senderId, async () => (await load()).hash);
       const isContradicted = newest.differing.size > 0 || (judgement.rows?.differing.size ?? 0) > 0;
       if (isContradicted) this.conflict = { senderId, wasVerified: this.#parts.database.isVerified };
       else if (!this.#parts.database.isContradicted) this.conflict = undefined;
@@ -85,24 +99,41 @@ export class SnapshotVerifier {
     }
     if (lifecycle.isStopping) throw new EtcdError("stopped");
     const { verdict, found, sender, witnesses } = judgement;
-    if (verdict === "confirmed") return;
     if (verdict === "rejected")
       throw new Error(`the data of ${formatId(senderId)} differs from that of its peers; ${mismatchAdvice}`);
-    await this.#parts.database.mark(index, {
-      sender,
-      revision,
-      found,
-      isContradicted: verdict === "tied" && !found.differs,
-      isDeferred: awaitsCompactions(witnesses, found),
-    });
+    if (verdict !== "confirmed") {
+      await this.#parts.database.mark(index, {
+        sender,
+        revision,
+        found,
+        isContradicted: verdict === "tied" && !found.differs,
+        isDeferred: awaitsCompactions(witnesses, found),
+      });
+    }
+    const { state } = await load();
+    if (file !== undefined && !lifecycle.isStopping) this.#parts.verified.keep(index, file, state);
   }
 
-  async #judge(copy: Backend, senderId: bigint): Promise<Judgement> {
+  *#load(copy: Backend): Steps<LoadedCopy> {
+    const { log, platform } = this.#parts.base;
+    const { clock, random } = platform;
+    const seed = { low: random.uint32(), high: random.uint32() };
+    const leases = yield* this.#parts.state.lessor.prepare(copy);
+    const storeLog = log.withCaller("mvcc/store.ts");
+    const { hash, loaded } = yield* hashBackend(copy, slicerOf(clock).meter, seed, {
+      leases,
+      warn: (message, fields) => storeLog.warn(message, fields),
+    });
+    return { hash, state: { leases, keys: loaded } };
+  }
+
+  async #judge(copy: Backend, senderId: bigint, hashCopy: ReceivedCopy["hashCopy"]): Promise<Judgement> {
     const { base, state, database } = this.#parts;
     const { index } = state.consistentIndex;
     const judgement = await judgeCopy(this.#parts, {
       copy,
       senderId,
+      hashCopy,
       isLocalVerified: database.isVerified,
       suspectId: this.#suspect?.index === index ? this.#suspect.id : undefined,
       compareRows: () => this.#compareLocal(copy, "all"),
