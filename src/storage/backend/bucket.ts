@@ -54,8 +54,8 @@ export type RowVisitor = (main: number, sub: number, tombstone: boolean, value: 
 export type PairVisitor = (key: Uint8Array, value: Uint8Array) => boolean;
 
 /**
- * How long the caller needs a row's view. `kept`: indefinitely. `transient`: until it requests the next row, so the
- * memory of large rows may be reused. `last`: transient, and the row is unlikely to be read again.
+ * How long the caller needs a row's view. `kept`: indefinitely. `transient`: until the next row is requested from
+ * any reader, so its memory may be reused. `last`: transient, and the row is unlikely to be read again.
  */
 export type RowUse = "kept" | "transient" | "last";
 

@@ -109,6 +109,18 @@ test.each(["kept", "transient", "last"] as const)(
     }),
 );
 
+test("a finder continues its scan after another one has taken its memory", () =>
+  withMixedRows((first, reader) => {
+    const finders = [first, RowFinder.of(reader, reader.bucket(bucketName)!)!];
+    const present = mains.filter((main) => has(main) && !isTombstone(main));
+    for (let start = 0; start < present.length; start += 7) {
+      for (const finder of finders) {
+        for (const main of present.slice(start, start + 7))
+          expect(Buffer.compare(finder.get(main, 0, "transient")!, valueOf(main)), `${main}`).toBe(0);
+      }
+    }
+  }));
+
 test("rows read for the last time evict nothing from the page cache, and adjacent rows share a read", () =>
   withMixedRows((finder, reader) => {
     const cachedLeaves = (): number[] =>

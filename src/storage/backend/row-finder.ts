@@ -26,6 +26,12 @@ const nearPages = 64;
 /** After this many near leaves, the reads are treated as a scan. */
 const scanAfterLeaves = 32;
 
+/**
+ * The only finder that holds a leaf or buffers. Every response in progress has a finder, and the client budget charges none
+ * of this memory, which can be several times the size of the chunk that the response is sending.
+ */
+let lastUsed: RowFinder | undefined;
+
 export class RowFinder {
   readonly #tx: Tx;
   readonly #root: Page;
@@ -59,14 +65,21 @@ export class RowFinder {
     return tree.rootPage !== 0 && root instanceof Page ? new RowFinder(tx, root) : undefined;
   }
 
-  /** Releases its memory. The finder must not be used afterward. */
+  /** Releases its memory, which invalidates its transient rows. */
   close(): void {
+    if (lastUsed === this) lastUsed = undefined;
+    this.#leaf = undefined;
     this.#scan?.close();
     this.#onDisk.close();
   }
 
   /** A view of the value of a non-tombstone row; undefined if the fast path does not find it. */
   get(main: number, sub: number, use: RowUse = "kept"): Uint8Array | undefined {
+    if (lastUsed !== this) {
+      lastUsed?.close();
+      // oxlint-disable-next-line typescript/no-this-alias
+      lastUsed = this;
+    }
     const isUsable = use !== "kept" || !this.#isLeafTransient;
     if (isUsable && main >= this.#leafFirst && main <= this.#leafNext && this.#leaf !== undefined) {
       const value = valueIn(this.#leaf, this.#leafFirst, main, sub);
