@@ -336,7 +336,8 @@ function* oneStep(callback: () => void): Steps<void> {
 }
 
 class SteppedJob<T> implements Job {
-  readonly #steps: Steps<T>;
+  /** Dropped at the end: a finished generator still references its arguments and variables, and a call keeps its job. */
+  #steps: Steps<T> | undefined;
   readonly #done: (value: T) => void;
   readonly #onError: ((error: unknown) => void) | undefined;
   #isCancelled = false;
@@ -360,14 +361,16 @@ class SteppedJob<T> implements Job {
 
   cancel(): void {
     this.#isCancelled = true;
-    const steps: Steps<T | undefined> = this.#steps;
-    if (!this.#isInStep) steps.return(undefined);
+    const steps: Steps<T | undefined> | undefined = this.#steps;
+    if (!this.#isInStep) steps?.return(undefined);
   }
 
   #next(): IteratorResult<Wait | undefined, T> | undefined {
     this.#isInStep = true;
     try {
-      return this.#steps.next();
+      const result = this.#steps?.next();
+      if (result?.done === true) this.#steps = undefined;
+      return result;
     } catch (error) {
       if (this.#onError === undefined) throw error;
       this.#onError(error);
