@@ -49,7 +49,7 @@ export class ReadView implements RowPin {
   #inlineBytes = 0;
   #ranges = 0;
   #deferredPairs = 0;
-  readonly #reserve: ReserveMemory | undefined;
+  #reserve: ReserveMemory | undefined;
   #pinned: PinnedView | undefined;
   #references = 0;
 
@@ -134,6 +134,8 @@ export class ReadView implements RowPin {
   result<Response>(revision: number, response: Response): StoreResult<Response> {
     if (this.#inlineBytesLeft >= 0) return { revision, response };
     if (this.isOverLimit) throw new EtcdError("responseTooLarge");
+    // The callback references the request, which is no longer charged.
+    this.#reserve = undefined;
     this.retain();
     return { revision, response, pin: this };
   }
