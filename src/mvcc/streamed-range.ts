@@ -129,9 +129,9 @@ export class StreamedRange implements SlowReader {
     return this.#view !== undefined;
   }
 
-  /** The memory of the revisions that were recorded ahead of a compaction. */
-  get pinnedBytes(): number {
-    return this.#found.length * 16;
+  /** The memory of the revisions that were looked up. */
+  get heldBytes(): number {
+    return this.#found.main.length * 16;
   }
 
   pin(): void {

@@ -27,8 +27,8 @@ const volumeMarginBytes = 256 << 20;
 export interface PacedReader {
   /** Whether it has pinned a view. Most readers do so only when a compaction overtakes them. */
   readonly isPinned: boolean;
-  /** The memory that it needs while it is pinned, if that is not yet charged. */
-  readonly pinnedBytes?: number;
+  /** Its memory, if that is not yet charged. */
+  readonly heldBytes?: number;
 }
 
 export const alwaysPinned: PacedReader = { isPinned: true };
@@ -132,7 +132,7 @@ export class PinnedViews {
     const chargedByCommit = new Map<number, number>();
     for (const entry of this.#entries) {
       if (!entry.reader.isPinned) entry.baseline = this.#baseline();
-      else if (this.#isHarmful(entry)) this.#evict(entry);
+      if (entry.reader.isPinned && this.#isHarmful(entry)) this.#evict(entry);
       else this.#chargeMemory(entry, chargedByCommit);
     }
   }
@@ -165,12 +165,13 @@ export class PinnedViews {
     const { backend, config } = this.#member;
     const cacheBytes =
       entry.baseline.file === backend.file ? 0 : Math.min(config.memory.pageCacheBytes, entry.baseline.size);
-    const sharedBytes = this.#stalledMs(entry) >= stallMs ? entry.baseline.bufferedBytes + cacheBytes : 0;
+    const isStalledView = entry.reader.isPinned && this.#stalledMs(entry) >= stallMs;
+    const sharedBytes = isStalledView ? entry.baseline.bufferedBytes + cacheBytes : 0;
     const othersBytes = chargedByCommit.get(entry.baseline.commits) ?? 0;
     chargedByCommit.set(entry.baseline.commits, Math.max(sharedBytes, othersBytes));
-    const change = Math.max(sharedBytes - othersBytes, 0) + (entry.reader.pinnedBytes ?? 0) - entry.chargedBytes;
+    const change = Math.max(sharedBytes - othersBytes, 0) + (entry.reader.heldBytes ?? 0) - entry.chargedBytes;
     entry.chargedBytes += change;
-    entry.call.hold(change);
+    if (change !== 0) entry.call.hold(change);
   }
 
   #evict(entry: Entry): void {
