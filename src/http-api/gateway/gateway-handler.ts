@@ -6,6 +6,9 @@ import { GatewayExchange, type GatewayContext, type GatewayOutput } from "./exch
 
 /** Queued bytes above which a client counts as slow and backpressure applies. */
 const bufferedBytesMax = 64 * 1024;
+/** Node.js holds a string and its encoding until the write completes, so longer text is passed as bytes. */
+const encodedLengthMin = 4096;
+const encoder = new TextEncoder();
 
 export function gatewayHandler(context: GatewayContext): Handler {
   return (request, response, url, tls) => {
@@ -77,7 +80,8 @@ class HttpOutput implements GatewayOutput {
     this.#chunkBytesLeft -= Buffer.byteLength(text);
     assert(this.#chunkBytesLeft >= 0, "a message has the measured length");
     response.chunkedEncoding = false;
-    const acceptsMore = response.write(this.#chunkHeader + text + (this.#chunkBytesLeft === 0 ? "\r\n" : ""));
+    const framed = this.#chunkHeader + text + (this.#chunkBytesLeft === 0 ? "\r\n" : "");
+    const acceptsMore = response.write(framed.length < encodedLengthMin ? framed : encoder.encode(framed));
     response.chunkedEncoding = true;
     this.#chunkHeader = "";
     return acceptsMore;
