@@ -150,7 +150,7 @@ async function jsonClient(
 }
 
 /** The handshake and one text frame, whose mask is zero. */
-function webSocketRequest(path: string, text: string): Buffer {
+export function webSocketRequest(path: string, text: string): Buffer {
   const head =
     `GET ${path} HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n` +
     "Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n";
