@@ -1,5 +1,7 @@
 /** Leadership, heartbeats and reads with slow and stalled disks, in virtual time. */
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { PeerTransport } from "../../src/peer/transport.ts";
+import { MessageType } from "../../src/wire/raft/types.ts";
 import { get, put, readIndex } from "../support/member.ts";
 import { VirtualCluster, type VirtualMember } from "../support/virtual-cluster.ts";
 
@@ -158,4 +160,25 @@ test("a candidate cannot win an election before its own vote is durable", async 
   const next = await cluster.leader();
   await cluster.run(put(next.member, "key", "value"));
   expect(await readOnAll(cluster, "key")).toEqual(Array.from({ length: 5 }, () => "value"));
+});
+
+test.each([false, true])("reads add nothing to what a stalled follower holds (apply-ahead: %s)", async (applyAhead) => {
+  const cluster = await VirtualCluster.bootstrap(3, { applyAhead });
+  const leader = await cluster.leader();
+  const [{ member, platform }] = peersOf(cluster, leader);
+  await cluster.scheduler.runFor(electionTimeoutMs);
+  platform.disk.times.isSyncStalled = true;
+  await cluster.run(put(leader.member, "key", "value"));
+  for (let count = 0; count < 200; count++) await cluster.run(readIndex(leader.member));
+  await cluster.scheduler.runFor(10);
+  const send = vi.spyOn(PeerTransport.prototype, "send");
+  onTestFinished(() => send.mockRestore());
+  platform.disk.resumeSyncs();
+  await cluster.scheduler.runFor(10);
+  const held = send.mock.calls
+    .flat(2)
+    .filter(({ type, from }) => type === MessageType.AppResp && from === member.memberId);
+  expect(held.length).toBeGreaterThan(0);
+  expect(held.length).toBeLessThan(5);
+  expect(leader.member.raftStatus().progress.get(member.memberId)?.match).toBe(leader.member.raft.commitIndex);
 });

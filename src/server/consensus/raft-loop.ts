@@ -108,6 +108,8 @@ export class RaftLoop {
   #afterSnapshot: { message: Message; ready: Ready }[] | undefined;
   /** The newest report of a completed save. It covers the earlier ones, of which a stall can leave thousands. */
   #savedReport: Message | undefined;
+  /** What is delivered when the newest save completes. */
+  #newestSave: { responses: readonly Message[] } = { responses: noMessages };
   #outbox: Message[] = [];
   #leaderId = NONE;
   #isStopped = false;
@@ -295,6 +297,8 @@ export class RaftLoop {
     if (this.#isStopped) return;
     const { entries, hardState, mustSync } = ready;
     assert(entries.length === 0 || entries[0].index > this.#applied.index, "an applied entry is never overwritten");
+    if (this.savesInFlight > 0 && entries.length === 0 && hardState === undefined) return this.#addResponses(responses);
+    const save = (this.#newestSave = { responses });
     const sequence = this.savesFinished + this.savesInFlight++;
     const { timeline } = this.#consensus.proposals;
     const lastIndex = entries.length > 0 ? entries[entries.length - 1].index : 0;
@@ -310,12 +314,19 @@ export class RaftLoop {
       if (this.#isStopped || error !== undefined) return this.#checkSaved();
       if (this.#path === undefined) {
         this.#storeInMemory(ready);
-        this.#advance(responses);
+        this.#advance(save.responses);
       } else {
         this.#path.pass("raftAfterSave", () => this.#storeInMemory(ready));
-        this.#path.pass("raftBeforeAdvance", () => this.#advance(responses));
+        this.#path.pass("raftBeforeAdvance", () => this.#advance(save.responses));
       }
     });
+  }
+
+  /** Each linearizable read in the cluster sends a lagging follower an empty append. During a stall, their responses must not accumulate. */
+  #addResponses(responses: readonly Message[]): void {
+    const save = this.#newestSave;
+    const added = responses.filter((response) => !save.responses.some((other) => isSameResponse(response, other)));
+    if (added.length > 0) save.responses = [...save.responses, ...added];
   }
 
   /** Copies the entries and HardState, which are now in the WAL, to the in-memory storage. */
@@ -424,4 +435,8 @@ export class RaftLoop {
 /** Returns the storage message with `more` added to the responses that are sent when it completes. */
 function withResponses(message: Message, more: readonly Message[]): Message {
   return more.length === 0 ? message : { ...message, responses: [...more, ...message.responses] };
+}
+
+function isSameResponse(a: Message, b: Message): boolean {
+  return a.type === b.type && a.to === b.to && a.term === b.term && a.index === b.index && a.reject === b.reject;
 }
