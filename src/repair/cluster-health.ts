@@ -48,7 +48,7 @@ const pollsMax = 5;
 const pollMs = 500;
 
 /**
- * Polls until every responding member agrees on the leader, or {@link pollsMax} times. Rejects if no member returns the
+ * Polls until every responding member agrees on the leader and no disk is stalled, or {@link pollsMax} times. Rejects if no member returns the
  * member list.
  */
 export async function inspectCluster(access: ClusterAccess): Promise<ClusterReport> {

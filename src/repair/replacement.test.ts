@@ -39,3 +39,12 @@ test.each(cases)(
     }
   },
 );
+
+test("a member with a stalled disk must be stopped before its address is reused", () => {
+  const { members, leaderId } = clusterOf(3, false);
+  const cluster = { members: members.with(0, { ...members[0], isStalled: true }), leaderId };
+  expect(planOf(cluster, { old: "m1", name: "m1", peerUrls: members[0].peerUrls })).toEqual({
+    refused: expect.stringContaining("stop it first") as string,
+  });
+  expect(stepsFrom(cluster)[0]).toMatchObject({ kind: "remove", member: { name: "m1" } });
+});

@@ -147,7 +147,7 @@ function rolesOf({ members }: ClusterHealth, replacement: Replacement, isInProgr
         `${replacement.peerUrls.join(",")} is the address of ${nameOf(occupant)}: give ${replacement.name} a different one`,
       );
     }
-    if (old !== undefined && old.isUp && !occupant.isLearner && !isReplacing) {
+    if (old !== undefined && isRunning(old) && !occupant.isLearner && !isReplacing) {
       return reject(
         `${replacement.name} is already a member, so it cannot replace ${nameOf(old)}; to shrink the cluster, run ` +
           `\`etcdctl member remove ${formatId(old.id)}\``,
@@ -181,11 +181,11 @@ function rolesOf({ members }: ClusterHealth, replacement: Replacement, isInProgr
 /** Handles a reinstalled machine that keeps its name and address. */
 function sameAddress(old: MemberHealth, replacement: Replacement): Roles | Outcome {
   const isNamedById = old.name !== replacement.old && old.name !== "";
-  const isLost = old.id === replacement.lostLearnerId && !old.isUp;
+  const isLost = old.id === replacement.lostLearnerId && !isRunning(old);
   // The name does not distinguish the new member from the old member: a learner is the new member, unless it is lost.
   if (old.isLearner && !isNamedById && !isLost) return { old: undefined, incoming: old };
-  if (!old.isUp) return { old, incoming: undefined };
-  if (old.name === replacement.name && !isNamedById) return { kind: "done" };
+  if (!isRunning(old)) return { old, incoming: undefined };
+  if (old.isUp && old.name === replacement.name && !isNamedById) return { kind: "done" };
   const reason = `${nameOf(old)} responds at ${old.peerUrls.join(",")}: stop it first, or give ${replacement.name} a different address`;
   return { kind: "refused", reason };
 }
@@ -244,6 +244,10 @@ function removeLiveMember({ members, leaderId }: ClusterHealth, old: MemberHealt
   // Another live voter exists, or the quorum check above would have failed.
   const transferee = incoming.isLearner ? voters.find((voter) => voter.isUp && voter !== old) : incoming;
   return { kind: "moveLeader", from: old, to: transferee ?? incoming };
+}
+
+function isRunning({ isUp, isStalled }: MemberHealth): boolean {
+  return isUp || isStalled === true;
 }
 
 function votersOf(members: readonly MemberHealth[]): readonly MemberHealth[] {

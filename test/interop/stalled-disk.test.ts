@@ -47,6 +47,7 @@ test.runIf(canRun)("while all writes of a follower hang, it serves, and is repor
   const doctor = await quorate("doctor");
   expect(doctor).toContain("The disk of etcd-0 has stalled");
   expect(doctor).toContain("Without etcd-0, one more failure loses the quorum");
+  expect(doctor).not.toMatch(/lags by|Keep leadership off/);
   await stalled.withClient((client) => put(client, "key", "again"));
 
   stall.end();

@@ -1,4 +1,5 @@
 /** Slow WAL fsyncs. */
+import { hasStalledDisk } from "../../../wire/data-dir-problems.ts";
 import type { Observation, ObservedMember } from "../observation.ts";
 import { type FsyncFigures, fsyncFigures } from "../scraper.ts";
 import { counted, duration } from "../text.ts";
@@ -36,10 +37,15 @@ export function checkDisks(observation: Observation): Draft[] {
       `${counted(fsyncs, "WAL fsync")} ${period} took ${duration(meanMs)} on average; ${slowFsyncs} took over 512 ms`,
       ...others.map((other) => `${other.member.name}: ${duration(other.meanMs)} on average`),
     ],
-    advice: "Stop other I/O on the disk, or move the WAL to a faster one (--wal-dir). Keep leadership off this member.",
+    advice: `Stop other I/O on the disk, or move the WAL to a faster one (--wal-dir). ${
+      hasStalledDisk(member.status)
+        ? "It still serves its clients; do not move the leader."
+        : "Keep leadership off this member."
+    }`,
     steps: [
       inspect(hostOf(member), "Look for other I/O (bi, bo) and for time spent waiting for it (wa).", "vmstat 1 3"),
-      ...moveLeaderSteps(member, observation, affected),
+      // A stalled member that applies ahead serves its clients only until the leader changes.
+      ...(hasStalledDisk(member.status) ? [] : moveLeaderSteps(member, observation, affected)),
       change(
         "disruptive",
         hostOf(member),

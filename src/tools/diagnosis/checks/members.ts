@@ -1,4 +1,5 @@
 /** Members that lag, and unfinished version changes. */
+import { hasStalledDisk } from "../../../wire/data-dir-problems.ts";
 import { printableText } from "../../../base/printable-text.ts";
 import { commitIndexOf, type Observation, type ObservedMember } from "../observation.ts";
 import { counted, duration, listNames } from "../text.ts";
@@ -13,6 +14,7 @@ export function checkLag(observation: Observation): Draft[] {
   const { members, earlier } = observation;
   return members
     .filter((member) => !member.isLearner && snapshotBackoffMs(member) === 0 && isLagging(member, observation))
+    .filter(({ status }) => !hasStalledDisk(status))
     .map((member) => {
       const { raftAppliedIndex, raftIndex } = member.status!;
       const commitIndex = commitIndexOf(members);
