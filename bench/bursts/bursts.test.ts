@@ -8,9 +8,10 @@ const distinct = (of: (each: Plan) => unknown[]): number => new Set(plans.map((e
 
 test("the seeds combine the dimensions", () => {
   expect(distinct(({ burst, background }) => [burst.kind, background])).toBe(burstKinds.length * 7);
-  expect(distinct(({ limitMiB, members, hasTls, writer }) => [limitMiB, members, hasTls, writer])).toBe(4 * 2 * 2 * 2);
-  expect(distinct(({ burst, route }) => [burst.kind, route.proxy])).toBe(burstKinds.length * 4);
-  expect(distinct(({ route }) => [route.proxy, route.roundTripMs > 0, route.pause !== undefined])).toBe(4 * 2 * 2);
+  expect(distinct(({ limitMiB, members, hasTls, writer }) => [limitMiB, members, hasTls, writer])).toBe(8 * 2 * 2 * 2);
+  expect(distinct(({ burst, route }) => [burst.kind, route.proxy])).toBe(burstKinds.length * 5);
+  expect(distinct(({ route }) => [route.proxy, route.roundTripMs > 0, route.pause !== undefined])).toBe(5 * 2 * 2);
+  expect(distinct(({ limitMiB, route }) => [limitMiB, route.proxy])).toBe(8 * 5);
 });
 
 test("every plan can run", () => {
@@ -35,6 +36,12 @@ test("the fixed seeds of CI keep the shapes that they were chosen for", () => {
     expect.stringMatching(/256 MiB.*puts of 1 MB callers=52 .*through nginx, round trip 80 ms$/),
     expect.stringMatching(/256 MiB.*watches of 1 MB .* watchers=36.*100 % .* pause for 3000 ms$/),
   ]);
+});
+
+test("the seed that shows the bug in HAProxy keeps its plan", () => {
+  expect(describePlan(planOf(78_587_120))).toBe(
+    "seed 78587120: 512 MiB, 1 member, TLS; warm lists of 500 x 1 kB callers=1259 rounds=1 connections=1259; with nothing; quorate wrote live 80 MB (100 B/100 B/5 kB/300 kB), dead 0 B; through haproxy, round trip 80 ms, 100 % of the connections pause for 300 ms",
+  );
 });
 
 const plan = { ...planOf(1), limitMiB: 256 };

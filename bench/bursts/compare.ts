@@ -23,7 +23,8 @@ export async function bursts(options: OptionsOf<"bursts">): Promise<unknown> {
     await new Promise((resolve) => process.stdout.write(`${plans.map(describePlan).join("\n")}\n`, resolve));
     return plans;
   }
-  for (const { route } of plans) if (route.proxy !== undefined) requireProxy(route.proxy);
+  for (const { route } of plans)
+    if (route.proxy !== undefined && route.proxy !== "grpc-proxy") requireProxy(route.proxy);
   const [etcd] = findContenders({ root: ".", go: options.go || undefined, contender: "etcd" });
   // Upstream has the generator's priority. quorate may raise its own, as in production, and then outpaces its clients.
   const servers = {

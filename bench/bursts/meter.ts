@@ -4,13 +4,15 @@ import { usageOf } from "../usage.ts";
 
 const sampleMs = 20;
 
+type Metered = Pick<RunningServer, "pid" | "hasExited"> & { readonly hasCrashed?: boolean };
+
 export class Meter {
-  readonly #cpuSeconds = new Map<RunningServer, number>();
+  readonly #cpuSeconds = new Map<Metered, number>();
   readonly #timer = setInterval(() => this.#sample(), sampleMs);
   #peakBytes = 0;
   #onCrash: (() => void) | undefined;
 
-  readonly add = (server: RunningServer): void => void this.#cpuSeconds.set(server, 0);
+  readonly add = (server: Metered): void => void this.#cpuSeconds.set(server, 0);
 
   /** Resolves when a process has exited without being stopped. */
   crash(): Promise<void> {
@@ -30,7 +32,7 @@ export class Meter {
 
   #sample(): void {
     for (const server of this.#cpuSeconds.keys()) {
-      if (server.hasCrashed) this.#onCrash?.();
+      if (server.hasCrashed === true) this.#onCrash?.();
       if (server.hasExited) continue;
       const { anonymousBytes, cpuSeconds } = usageOf(server.pid);
       this.#peakBytes = Math.max(this.#peakBytes, anonymousBytes);

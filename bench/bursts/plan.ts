@@ -59,25 +59,32 @@ const [storedPutsMax, backlogPutsMax, eventsMax, listedKeysMax] = [30_000, 1_000
 /** Upstream rejects proposals when 5,000 committed entries are not applied. */
 const callersMax = 4_000;
 
+/** Starts a separate random sequence, which leaves the plans of the seeds in .ci/steps and in the manual as they are. */
+const variantOffset = 847;
+
 export function planOf(seed: number): Plan {
-  const load = loadOf(seed);
-  return {
-    ...load,
-    route: routeOf(seed, { ...load.burst, hasTls: load.hasTls, hasRestart: load.background === "restart" }),
-  };
+  const variant = new Dice(seed + variantOffset);
+  const [isLarge, prefersGrpcProxy] = [variant.chance(0.3), variant.chance(0.3)];
+  const large = { loadMiB: variant.pick([1536, 2048, 3072, 4096]), hasLimit: variant.chance(0.7) };
+  const load = loadOf(seed, isLarge ? large : undefined);
+  const hasRestart = load.background === "restart";
+  return { ...load, route: routeOf(seed, { ...load.burst, hasTls: load.hasTls, hasRestart }, prefersGrpcProxy) };
 }
 
-function loadOf(seed: number): Omit<Plan, "route"> {
+/** @param large - replaces the limit that the load is sized for. */
+function loadOf(seed: number, large?: { loadMiB: number; hasLimit: boolean }): Omit<Plan, "route"> {
   const dice = new Dice(seed);
-  const limitMiB = dice.pick([256, 256, 256, 512, 1024, 1024, undefined]);
+  const usualMiB = dice.pick([256, 256, 256, 512, 1024, 1024, undefined]);
+  const loadMiB = large?.loadMiB ?? usualMiB;
+  const limitMiB = large?.hasLimit === false ? undefined : loadMiB;
   const members = dice.pick([1, 1, 3]);
   const background = dice.pick<Plan["background"]>([
     ...backgrounds,
     "compaction",
     ...(members > 1 ? [...catchUps, ...catchUps] : []),
   ]);
-  // 1 at 256 MiB, and 2.8 at 1 GiB.
-  const scale = ((limitMiB ?? 512) / 256) ** 0.75;
+  // 1 at 256 MiB, 2.8 at 1 GiB, and 8 at 4 GiB.
+  const scale = ((loadMiB ?? 512) / 256) ** 0.75;
   const deadBytes = dice.pick(background === "compaction" ? [100, 300, 450] : [0, 20, 100]) * MB;
   const hasBacklog = background === "restart" || background.endsWith("catch-up");
   const plan: Omit<Plan, "route"> = {

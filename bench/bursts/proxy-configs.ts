@@ -2,7 +2,7 @@
  * The configurations of the HTTP/2 proxies. Each accepts plaintext HTTP/2 on loopback. Buffers, windows and stream limits keep
  * their defaults; timeouts and the limits on connections and request sizes are raised above what a burst needs.
  */
-import type { ProxyName } from "./route.ts";
+import type { Http2ProxyName } from "./route.ts";
 
 export interface Forwarding {
   readonly links: readonly { readonly port: number; readonly memberPort: number }[];
@@ -19,7 +19,7 @@ interface ProxyConfig {
 export const configFile = "proxy.conf";
 const connectionsMax = 5_000;
 
-export const proxyConfigs: Readonly<Record<ProxyName, ProxyConfig>> = {
+export const proxyConfigs: Readonly<Record<Http2ProxyName, ProxyConfig>> = {
   nginx: { flags: ["-p", ".", "-e", "stderr", "-c", configFile], text: nginxConfig },
   haproxy: { flags: ["-db", "-f", configFile], text: haproxyConfig },
   caddy: { flags: ["run", "--config", configFile], text: caddyConfig },

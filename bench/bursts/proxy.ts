@@ -1,22 +1,28 @@
-/** Runs an HTTP/2 proxy with one port for each member. */
+/** Runs an HTTP/2 proxy or `etcd grpc-proxy`, with one port for each member. */
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { eventually } from "../../test/support/eventually.ts";
-import { freePorts, ServerProcess } from "../../test/support/process.ts";
+import { freePorts, inheritedEnv, ServerProcess, type SpawnOptions } from "../../test/support/process.ts";
 import { requireFile } from "../contenders.ts";
-import type { TlsFiles } from "../servers.ts";
-import { configFile, proxyConfigs } from "./proxy-configs.ts";
-import type { ProxyName } from "./route.ts";
+import type { Contender, TlsFiles } from "../servers.ts";
+import { configFile, type Forwarding, proxyConfigs } from "./proxy-configs.ts";
+import type { Http2ProxyName, ProxyName } from "./route.ts";
 
 export interface RunningProxy {
   /** In the order of the members' ports. */
   readonly ports: readonly number[];
-  readonly process: ServerProcess;
+  readonly processes: readonly ServerProcess[];
+  hasExited(): boolean;
+  kill(): Promise<unknown>;
 }
 
+type Program = Pick<SpawnOptions, "command" | "flags" | "env" | "port">;
+
 interface ProxyOptions {
+  /** Provides `grpc-proxy`. */
+  readonly contender: Contender;
   readonly memberPorts: readonly number[];
   readonly tls: TlsFiles | undefined;
   /** The caller removes it. */
@@ -25,37 +31,50 @@ interface ProxyOptions {
 }
 
 /** @returns the path of the executable. */
-export function requireProxy(name: ProxyName): string {
+export function requireProxy(name: Http2ProxyName): string {
   const path = join("node_modules", ".cache", "tools", "http2-proxies", "bin", name);
   return requireFile(path, '; "bash .ci/install-tools http2-proxies" installs it');
 }
 
-export async function startProxy(
-  name: ProxyName,
-  { memberPorts, tls, folder, logFile }: ProxyOptions,
-): Promise<RunningProxy> {
+export async function startProxy(name: ProxyName, options: ProxyOptions): Promise<RunningProxy> {
+  const { memberPorts, folder, logFile } = options;
   const cwd = mkdtempSync(join(folder, `${name}-`));
   const ports = await freePorts(memberPorts.length);
   const links = ports.map((port, index) => ({ port, memberPort: memberPorts[index] }));
-  const config = proxyConfigs[name];
-  writeFileSync(join(cwd, configFile), config.text({ links, pem: tls && writePem(tls, cwd) }));
-  const process = ServerProcess.spawn({
-    command: requireProxy(name),
-    flags: config.flags,
-    env: { HOME: cwd },
-    port: ports[0],
-    peerUrl: "",
-    cwd,
-    logFile,
-  });
+  const programs =
+    name === "grpc-proxy"
+      ? links.map((link) => grpcProxy(options.contender, link))
+      : [http2Proxy(name, { links, pem: options.tls && writePem(options.tls, cwd) }, cwd)];
+  const processes = programs.map((program) => ServerProcess.spawn({ ...program, peerUrl: "", cwd, logFile }));
+  const proxy = {
+    ports,
+    processes,
+    hasExited: () => processes.some((process) => process.hasExited),
+    kill: () => Promise.all(processes.map((process) => process.kill())),
+  };
   try {
-    await eventually(`${name} listens`, async () => process.hasExited || (await Promise.all(ports.map(probe))));
-    if (process.hasExited) throw new Error(`${name} exited; --logs keeps its log`);
-    return { ports, process };
+    await eventually(`${name} listens`, async () => proxy.hasExited() || (await Promise.all(ports.map(probe))));
+    if (proxy.hasExited()) throw new Error(`${name} exited; --logs keeps its log`);
+    return proxy;
   } catch (error) {
-    await process.kill();
+    await proxy.kill();
     throw error;
   }
+}
+
+function http2Proxy(name: Http2ProxyName, forwarding: Forwarding, cwd: string): Program {
+  const config = proxyConfigs[name];
+  writeFileSync(join(cwd, configFile), config.text(forwarding));
+  return { command: requireProxy(name), flags: config.flags, env: { HOME: cwd }, port: forwarding.links[0].port };
+}
+
+function grpcProxy({ command, args, env }: Contender, { port, memberPort }: Forwarding["links"][number]): Program {
+  const addresses = [
+    `--endpoints=127.0.0.1:${memberPort}`,
+    `--listen-addr=127.0.0.1:${port}`,
+    `--advertise-client-url=127.0.0.1:${port}`,
+  ];
+  return { command, flags: [...args, "grpc-proxy", "start", ...addresses], env: { ...inheritedEnv, ...env }, port };
 }
 
 function writePem({ cert, key }: TlsFiles, folder: string): string {

@@ -2,7 +2,8 @@
 import { Dice } from "../../test/differential/generator/dice.ts";
 
 const proxyNames = ["nginx", "haproxy", "caddy"] as const;
-export type ProxyName = (typeof proxyNames)[number];
+export type Http2ProxyName = (typeof proxyNames)[number];
+export type ProxyName = Http2ProxyName | "grpc-proxy";
 
 export interface Route {
   readonly proxy: ProxyName | undefined;
@@ -30,14 +31,17 @@ const nginxHandshakesMax = 500;
 /** Bounds the sum of a caller's round trips, and with it the duration of a seed. */
 const delayMsMax = 2_000;
 
-export function routeOf(seed: number, { hasRestart, hasTls, callers, rounds, watchers, connections }: Load): Route {
+export function routeOf(seed: number, load: Load, prefersGrpcProxy: boolean): Route {
+  const { hasRestart, hasTls, callers, rounds, watchers, connections } = load;
   const dice = new Dice(seed + seedOffset);
   const allowsNginx = !hasTls || callers + watchers <= nginxHandshakesMax;
   const proxy = dice.chance(0.4) ? dice.pick(proxyNames.filter((name) => name !== "nginx" || allowsNginx)) : undefined;
   // A proxy fails the calls to a stopped member, whereas a client waits for its connection.
   const allowsProxy = !hasRestart && watchers / connections <= proxiedWatchersMax;
+  // grpc-proxy rejects a client certificate with a common name, which the benchmarks' certificate has.
+  const usesGrpcProxy = prefersGrpcProxy && !hasRestart && !hasTls;
   return {
-    proxy: allowsProxy ? proxy : undefined,
+    proxy: usesGrpcProxy ? "grpc-proxy" : allowsProxy ? proxy : undefined,
     roundTripMs: dice.chance(0.25) ? Math.min(dice.pick([2, 20, 80]), Math.floor(delayMsMax / rounds)) : 0,
     pause: dice.chance(0.25) ? { stride: dice.pick([1, 2, 10]), ms: dice.pick([300, 1_500, 3_000]) } : undefined,
   };

@@ -47,7 +47,7 @@ export async function writeDatabase({ plan, servers, generator: executable, fold
 
 export async function startTrial(setup: Setup, name: ServerName, database: string): Promise<Trial> {
   const { plan, servers, tls } = setup;
-  const server = name === "baseline" ? setup.baseline! : servers[name];
+  const server = limitedServer(setup, name);
   const meter = new Meter();
   const contender: Contender = {
     ...server,
@@ -56,7 +56,6 @@ export async function startTrial(setup: Setup, name: ServerName, database: strin
       `--election-timeout=${electionTimeoutMs}`,
       ...(plan.background === "snapshot catch-up" ? shortLogFlags(plan) : []),
     ],
-    env: { GOMEMLIMIT: plan.limitMiB === undefined ? undefined : `${plan.limitMiB}MiB` },
     logFile: join(setup.logs, `${plan.seed}-${name}-{member}.log`),
     onSpawned: meter.add,
   };
@@ -74,6 +73,11 @@ export async function startTrial(setup: Setup, name: ServerName, database: strin
   }
 }
 
+function limitedServer({ plan, servers, baseline }: Setup, name: ServerName): Contender {
+  const env = { GOMEMLIMIT: plan.limitMiB === undefined ? undefined : `${plan.limitMiB}MiB` };
+  return { ...(name === "baseline" ? baseline! : servers[name]), env };
+}
+
 /** The leader discards the start of the backlog from its Raft log. */
 function shortLogFlags({ backlog }: Plan): string[] {
   const entries = Math.ceil(backlog.count / 3);
@@ -87,7 +91,9 @@ async function measure(setup: Setup, name: ServerName, cluster: RunningCluster, 
   const isCatchUp = plan.background.endsWith("catch-up");
   const ports = isCatchUp ? cluster.ports.slice(0, last) : cluster.ports;
   const logFile = join(setup.logs, `${plan.seed}-${name}-proxy.log`);
-  const proxy = plan.route.proxy && (await startProxy(plan.route.proxy, { ...setup, memberPorts: ports, logFile }));
+  const proxyOptions = { ...setup, contender: limitedServer(setup, name), memberPorts: ports, logFile };
+  const proxy = plan.route.proxy && (await startProxy(plan.route.proxy, proxyOptions));
+  if (plan.route.proxy === "grpc-proxy") proxy?.processes.forEach(meter.add);
   const proxyEndpoints = proxy?.ports.map((port) => `http://127.0.0.1:${port}`);
   const generator = new Generator(setup.generator, ports, setup.tls, { plan, proxyEndpoints });
   try {
@@ -103,11 +109,11 @@ async function measure(setup: Setup, name: ServerName, cluster: RunningCluster, 
     const burst = Promise.all([generator.step("burst") as Promise<CallResults>, restart?.()]);
     const finished = await Promise.race([burst, meter.crash()]);
     if (finished === undefined || cluster.hasCrashed) throw new Error("a member exited; --logs keeps its server log");
-    if (proxy?.process.hasExited === true) throw new Error("the proxy exited; --logs keeps its log");
+    if (proxy?.hasExited() === true) throw new Error("the proxy exited; --logs keeps its log");
     const { peakMiB, cpuSeconds } = meter.read();
     return { ...finished[0], peakMiB, cpuSeconds: cpuSeconds - before.cpuSeconds };
   } finally {
     generator.stop();
-    await proxy?.process.kill();
+    await proxy?.kill();
   }
 }
