@@ -3,7 +3,7 @@
  * client arrives, so its granted requests never release their memory. The waiting ones must then be admitted or refused.
  */
 import type { Steps, WorkMeter } from "../base/steps.ts";
-import { checkPeriodMs, guaranteedBytesOf, type Holder, holderUnits, stallMs } from "./holder.ts";
+import { checkPeriodMs, guaranteedBytesOf, type Holder, holderUnits, levels, stallMs } from "./holder.ts";
 import type { Flow, Memory, MemoryQueue, Reservation } from "./memory-queue.ts";
 
 export interface RequestMemory extends Memory {
@@ -24,8 +24,10 @@ export class ProxyDeadlocks {
   readonly #recovering = new Map<Flow, Holder>();
   /** Those of them whose requests do not fit. A retry would block the proxy again. */
   readonly #refusing = new Set<Flow>();
-  /** Recovering flows hold most requests. Their proxy may spread the streams of one client over several connections. */
-  #admitsAll = false;
+  /** The hosts of the recovering flows, if these hold most requests. A proxy may spread the streams of one client over several connections. */
+  #hosts = new Set<string>();
+  /** The granted requests of other hosts. Beyond the guaranteed share they wait for room, so that the ceiling does not evict them. */
+  #othersBytes = 0;
   #samples = new Map<Flow, Sample>();
   #previous = new Map<Flow, Sample>();
   #withoutAdmissionMs = 0;
@@ -40,22 +42,32 @@ export class ProxyDeadlocks {
     const { limitBytes, ceilingBytes } = this.#memory;
     if (queue.direction === "response") return undefined;
     const slackUsed = (this.#memory.usedBytes() - limitBytes) / (ceilingBytes - limitBytes);
-    const flows = this.#admitsAll
-      ? queue.waiting
-      : Array.from(this.#recovering.values(), (holder) => queue.flowOf(holder));
+    const flows =
+      this.#hosts.size > 0 ? queue.waiting : Array.from(this.#recovering.values(), (holder) => queue.flowOf(holder));
     for (const { waiters, grantedBytes } of flows) {
       const [first] = waiters;
       if (first === undefined) continue;
       // A client that has stopped sending looks the same, so some room remains for connections without a grant.
       if (slackUsed >= (grantedBytes === 0 ? 5 / 8 : 1 / 2)) continue;
+      if (!this.isOfProxy(first.holder)) {
+        if (this.#othersBytes >= guaranteedBytesOf(limitBytes)) continue;
+        this.#othersBytes += first.bytes;
+      }
       if (grantedBytes > 0) this.#withoutAdmissionMs = 0;
       return first;
     }
     return undefined;
   }
 
+  /** For a waiter from {@link next}: whether its grant serves to resolve a deadlock. */
+  isOfProxy(holder: Holder): boolean {
+    return this.#hosts.size === 0 || this.#hosts.has(hostOf(holder));
+  }
+
   onWaiting({ flow, holder }: Reservation): void {
-    if (this.#refusing.has(flow)) this.#memory.refuse(holder);
+    // With room, it waits only for its turn.
+    const hasRoom = this.#memory.usedBytes() < this.#memory.limitBytes * levels.shared;
+    if (!hasRoom && this.#refusing.has(flow)) this.#memory.refuse(holder);
   }
 
   onReleased({ flow }: Reservation): void {
@@ -82,7 +94,10 @@ export class ProxyDeadlocks {
     [this.#previous, this.#samples] = [this.#samples, new Map()];
     for (const [flow, { holder }] of blocked) this.#recovering.set(flow, holder);
     const mostBytes = Math.max(sumOf(this.#queues) / 2, guaranteedBytesOf(this.#memory.limitBytes));
-    this.#admitsAll = sumOf([...this.#recovering.keys()]) >= mostBytes;
+    const holders = sumOf([...this.#recovering.keys()]) >= mostBytes ? [...this.#recovering.values()] : [];
+    this.#hosts = new Set(holders.map(hostOf));
+    const others = [...this.#previous].filter(([, { holder }]) => !this.isOfProxy(holder));
+    this.#othersBytes = sumOf(others.map(([flow]) => flow));
     const flows = blocked.flatMap(([, { holder }]) => this.#queues.map((queue) => queue.flowOf(holder)));
     this.#withoutAdmissionMs = flows.some(({ waiters }) => waiters.size > 0)
       ? this.#withoutAdmissionMs + checkPeriodMs
@@ -96,6 +111,11 @@ export class ProxyDeadlocks {
       }
     }
   }
+}
+
+/** All clients of Unix sockets share one. */
+function hostOf({ remote }: Holder): string {
+  return "host" in remote ? remote.host : "";
 }
 
 function sumOf(parts: readonly { readonly grantedBytes: number }[]): number {

@@ -197,7 +197,7 @@ export class Reservations {
         const fitting = queue.next();
         const waiter = fitting ?? this.#deadlocks.next(queue);
         if (waiter === undefined) continue;
-        waiter.isForced = fitting === undefined;
+        waiter.isForced = fitting === undefined && this.#deadlocks.isOfProxy(waiter.holder);
         hasGranted = true;
         const { granted, holder } = waiter;
         this.#stopWaiting(waiter);

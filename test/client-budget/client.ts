@@ -35,10 +35,10 @@ export class ModelClient {
   readonly #sending = new RoundRobin();
   readonly #reading = new RoundRobin();
 
-  constructor(running: ServiceMember, conduct: Conduct) {
+  constructor(running: ServiceMember, conduct: Conduct, host: string) {
     this.#conduct = conduct;
     const length = conduct.proxy?.connections ?? 1;
-    this.links = Array.from({ length }, () => new Link(running, conduct.roundTripMs, conduct.receiveWindow));
+    this.links = Array.from({ length }, () => new Link(running, conduct.roundTripMs, conduct.receiveWindow, host));
   }
 
   start(request: Request): Call {

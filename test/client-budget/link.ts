@@ -30,10 +30,15 @@ export class Link {
   #streamWindow = defaultWindowSize;
   #connectionWindow = defaultWindowSize;
 
-  constructor({ platform, server }: ServiceMember, roundTripMs = 0, receiveWindow: number = defaultWindowSize) {
+  constructor(
+    { platform, server }: ServiceMember,
+    roundTripMs = 0,
+    receiveWindow: number = defaultWindowSize,
+    host = "127.0.0.1",
+  ) {
     this.#roundTripMs = roundTripMs;
     [this.#near, this.far] = connectionPair(platform.clock);
-    server.handleConnection(this.far);
+    server.handleConnection(Object.assign(this.far, { remote: { host, port: 1 } }));
     this.#near.write(Buffer.concat([preface, settings([SettingId.initialWindowSize, receiveWindow])]));
     this.grant(0, 0x7000_0000);
   }

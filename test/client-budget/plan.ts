@@ -3,7 +3,10 @@ import { SeededRandom } from "../../src/platform/virtual/random.ts";
 import { type Conduct, tickMs } from "./client.ts";
 import { type Operation, operations, type Size, sizes } from "./requests.ts";
 
-export const budgetBytes = 16 << 20;
+/** The budget at a memory limit of 128 MiB or less. No member has a smaller one. */
+export const smallestBudgetMiB = 32;
+/** Bounds the duration of a seed at a large budget. */
+const clientsMax = 1200;
 /** Every connection has received the server's SETTINGS by then. */
 export const firstCallMs = 500;
 
@@ -21,27 +24,34 @@ export interface Group {
   readonly conduct: Conduct;
 }
 
+export interface Plan {
+  readonly budgetBytes: number;
+  readonly groups: readonly Group[];
+}
+
 export const fast: Conduct = { bytesPerSecond: 100e6, roundTripMs: 0, receiveWindow: 1 << 20, isSequential: false };
 
 type Pick = <T>(choices: readonly T[]) => T;
 
-export function drawPlan(seed: number): Group[] {
+/** A seed has the same shape at each budget: its calls and clients grow in proportion. */
+export function drawPlan(seed: number, budgetMiB: number): Plan {
+  const budgetBytes = budgetMiB * 2 ** 20;
   const random = new SeededRandom(seed);
   const pick: Pick = (choices) => choices[random.below(choices.length)];
   const length = pick([1, 1, 2, 3]);
-  return Array.from({ length }, () => drawGroup(pick, length === 1));
+  return { budgetBytes, groups: Array.from({ length }, () => drawGroup(pick, length === 1, budgetBytes)) };
 }
 
 export function bytesOf({ clients, callsEach, size }: Group): number {
   return clients * callsEach * sizes[size];
 }
 
-function drawGroup(pick: Pick, isAlone: boolean): Group {
+function drawGroup(pick: Pick, isAlone: boolean, budgetBytes: number): Group {
   const kind = pick(kinds);
   const operation = kind === "proxied" ? pick(["put", "put", "put", "get"] as const) : pick(operations);
   const size = pick<Size>(operation === "get" ? ["small", "medium", "large", "large"] : ["medium", "large", "large"]);
   const calls = Math.ceil((pick(isAlone ? [0.3, 1.1, 2, 4] : [0.3, 1.1, 2]) * budgetBytes) / sizes[size]);
-  const clients = Math.min(pick([1, 3, calls]), 200);
+  const clients = Math.min(pick([1, 3, calls]), Math.floor((200 * budgetBytes) / 2 ** 24), clientsMax);
   const callsEach = Math.ceil(calls / clients);
   const startMs = firstCallMs + pick([0, 0, 300, 2000]);
   const pause = (ms: number, isProcess: boolean): Partial<Conduct> => ({

@@ -3,7 +3,7 @@ import { memoryBudget } from "../../src/server/contract/memory-budget.ts";
 import { ServiceMember } from "../support/service-member.ts";
 import { type Call, ModelClient, tickMs } from "./client.ts";
 import * as guarantees from "./guarantees.ts";
-import { budgetBytes, drawPlan, fast, firstCallMs, type Group } from "./plan.ts";
+import { drawPlan, fast, firstCallMs, type Group, type Plan, smallestBudgetMiB } from "./plan.ts";
 import { fill, renewal, type Request, requestOf } from "./requests.ts";
 
 const durationMsMax = 150_000;
@@ -18,31 +18,40 @@ interface Expectation {
   readonly withRoomMs?: number;
 }
 
+export interface Case {
+  readonly seed: number;
+  readonly budgetMiB?: number;
+  /** All connections come from one address, as behind a NAT. Otherwise each group has its own. */
+  readonly hasOneHost?: boolean;
+}
+
 /** @returns the violated guarantees. */
-export async function runSeed(seed: number): Promise<string[]> {
-  const running = await ServiceMember.start({ memory: { ...memoryBudget(undefined), clientBytes: budgetBytes } });
+export async function runCase({ seed, budgetMiB = smallestBudgetMiB, hasOneHost = false }: Case): Promise<string[]> {
+  const plan = drawPlan(seed, budgetMiB);
+  const running = await ServiceMember.start({ memory: { ...memoryBudget(undefined), clientBytes: plan.budgetBytes } });
   await fill(running);
   // Writes would otherwise complete as fast as they arrive.
   if (seed % 2 === 0) running.platform.disk.times.syncMs = 30;
-  return new Run(running, drawPlan(seed)).execute();
+  return new Run(running, plan, hasOneHost).execute();
 }
 
 class Run {
   readonly #running: ServiceMember;
-  readonly #plan: readonly Group[];
+  readonly #plan: Plan;
   readonly #groups: Map<Group, ModelClient[]>;
   readonly #bystander: ModelClient;
   readonly #pending = new Map<Call, Expectation & { client: ModelClient; tookMs: number; roomMs: number }>();
   readonly #violations = new Set<string>();
   #wasCritical = false;
 
-  constructor(running: ServiceMember, plan: readonly Group[]) {
+  constructor(running: ServiceMember, plan: Plan, hasOneHost: boolean) {
     this.#running = running;
     this.#plan = plan;
-    const connect = ({ clients, conduct }: Group): ModelClient[] =>
-      Array.from({ length: clients }, () => new ModelClient(running, conduct));
-    this.#groups = new Map(plan.map((group) => [group, connect(group)]));
-    this.#bystander = new ModelClient(running, fast);
+    const hostOf = (index: number): string => `10.0.1.${hasOneHost ? 0 : index}`;
+    const connect = ({ clients, conduct }: Group, host: string): ModelClient[] =>
+      Array.from({ length: clients }, () => new ModelClient(running, conduct, host));
+    this.#groups = new Map(plan.groups.map((group, index) => [group, connect(group, hostOf(index))]));
+    this.#bystander = new ModelClient(running, fast, hostOf(plan.groups.length));
   }
 
   async execute(): Promise<string[]> {
@@ -51,20 +60,21 @@ class Run {
     const clients = [...this.#groups.values(), this.#bystander].flat();
     const sockets = clients.flatMap(({ links }) => links.map(({ far }) => far));
     budget.onEvicted = () => {
-      this.#wasCritical ||= budget.bytes >= guarantees.criticalBytes;
-      if (budget.bytes < guarantees.roomBytes) this.#violations.add("eviction: the budget had room");
+      this.#wasCritical ||= budget.bytes >= guarantees.criticalBytes(this.#plan);
+      if (budget.bytes < guarantees.roomBytes(this.#plan)) this.#violations.add("eviction: the budget had room");
     };
     for (
       let nowMs = 0;
       nowMs <= probeTimesMs.at(-1)! || (this.#pending.size > 0 && nowMs < durationMsMax);
       nowMs += tickMs
     ) {
-      for (const group of this.#plan) if (group.startMs === nowMs) this.#startGroup(group);
+      for (const group of this.#plan.groups) if (group.startMs === nowMs) this.#startGroup(group);
       if (probeTimesMs.includes(nowMs)) this.#probe();
       for (const client of clients) client.tick(nowMs);
       await scheduler.runFor(tickMs);
       const socketBytes = sockets.reduce((sum, { waitingBytes }) => sum + waitingBytes, 0);
-      if (budget.bytes - socketBytes > guarantees.ceilingBytes) this.#violations.add("memory: above the ceiling");
+      if (budget.bytes - socketBytes > guarantees.ceilingBytes(this.#plan))
+        this.#violations.add("memory: above the ceiling");
       this.#checkCalls();
     }
     for (const { name } of this.#pending.values()) this.#violations.add(`progress: ${name} never ended`);
@@ -82,7 +92,8 @@ class Run {
       mayFail: guarantees.mayFail(this.#plan, group),
       mayFailIfCritical:
         kind === "paused" &&
-        (guarantees.holdsWithoutGrant(group) || (this.#plan.length > 1 && !this.#plan.some(guarantees.needsAllAtOnce))),
+        (guarantees.holdsWithoutGrant(group) ||
+          (this.#plan.groups.length > 1 && !this.#plan.groups.some(guarantees.needsAllAtOnce))),
       withRoomMs:
         kind === "slow" && (operation === "get" || operation === "stream")
           ? guarantees.withRoomMs(this.#plan)
@@ -127,7 +138,7 @@ class Run {
   }
 
   #checkCalls(): void {
-    const hasRoom = this.#running.server.budget.bytes < guarantees.roomBytes;
+    const hasRoom = this.#running.server.budget.bytes < guarantees.roomBytes(this.#plan);
     for (const [call, pending] of this.#pending) {
       const { name, withinMs = Infinity, withRoomMs = Infinity } = pending;
       const mayFail = pending.mayFail === true || (pending.mayFailIfCritical === true && this.#wasCritical);
@@ -142,7 +153,7 @@ class Run {
       }
       pending.tookMs += tickMs;
       pending.roomMs = hasRoom && receivedBytes === 0 ? pending.roomMs + tickMs : 0;
-      if (pending.tookMs > withinMs) this.#violations.add(`progress: ${name} took over ${withinMs} ms`);
+      if (pending.tookMs > withinMs) this.#violations.add(`progress: ${name} took over ${Math.floor(withinMs)} ms`);
       if (pending.roomMs > withRoomMs) this.#violations.add(`progress: ${name} waited while the budget had room`);
     }
   }

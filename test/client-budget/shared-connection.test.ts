@@ -2,8 +2,10 @@ import { expect, test } from "vitest";
 import { memoryBudget } from "../../src/server/contract/memory-budget.ts";
 import { ServiceMember } from "../support/service-member.ts";
 import { Link, Stream } from "./link.ts";
-import { budgetBytes } from "./plan.ts";
+import { smallestBudgetMiB } from "./plan.ts";
 import { fill, renewal, type Request, requestOf } from "./requests.ts";
+
+const budgetBytes = smallestBudgetMiB << 20;
 
 /** HAProxy puts the calls of different clients on one connection, and stops reading it while one of them is slow. */
 test.each([1, 4, 20])(
@@ -20,7 +22,7 @@ test.each([1, 4, 20])(
     };
     for (const link of links) {
       link.far.stalled = true;
-      for (let count = 0; count < 100 / length; count++) start(link, requestOf("get", "large"), true);
+      for (let count = 0; count < 200 / length; count++) start(link, requestOf("get", "large"), true);
     }
     const run = async (ms: number, isReading: boolean): Promise<void> => {
       for (let elapsedMs = 0; elapsedMs < ms; elapsedMs += 100) {

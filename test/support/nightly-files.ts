@@ -10,6 +10,8 @@ export const nightlyFiles: readonly string[] = [
   // test/etcdctl-transcripts
   "test/interop/etcdctl.test.ts",
   "test/interop/help.test.ts",
+  // test/client-budget/seeds.test.ts
+  "test/client-budget/seeds.long.test.ts",
   // test/interop/minority.test.ts
   "test/cluster/minority.long.test.ts",
   // test/process/cluster-version.test.ts
