@@ -134,7 +134,7 @@ export class GatewayExchange implements LocalRequest {
       requestBytes: () => this.#splitter.heldBytes + (request.pendingBytes?.() ?? 0),
       waitsForServer: () =>
         this.#reservation?.isDone === false || (this.#running !== undefined && this.#call?.kind !== "bidi"),
-      unencodedBytes: () => this.#writer.queuedBytes,
+      unencodedBytes: () => this.#writer.heldBytes,
       unsentBytes: () => output.bufferedBytes,
       abort: () => this.#abort(evicted),
     }));

@@ -32,6 +32,8 @@ export class ResponseWriter {
   #queue: (Uint8Array | (() => void))[] = [];
   #head = 0;
   #queuedBytes = 0;
+  /** The part of the first chunk that is written. */
+  #takenBytes = 0;
   #encoder: JsonEncoder | undefined;
   #before = "";
   #after = "";
@@ -50,6 +52,11 @@ export class ResponseWriter {
 
   get queuedBytes(): number {
     return this.#queuedBytes;
+  }
+
+  /** A chunk stays in memory until all of it is written. */
+  get heldBytes(): number {
+    return this.#queuedBytes + this.#takenBytes;
   }
 
   /** Whether the text written so far ends inside a message. */
@@ -101,7 +108,7 @@ export class ResponseWriter {
   close(): void {
     this.#isClosed = true;
     this.#queue = [];
-    this.#head = this.#queuedBytes = 0;
+    this.#head = this.#queuedBytes = this.#takenBytes = 0;
   }
 
   #schedule(): void {
@@ -123,7 +130,10 @@ export class ResponseWriter {
 
   #take(): Uint8Array | (() => void) {
     let next = this.#queue[this.#head];
+    const takenBytes = this.#takenBytes;
+    this.#takenBytes = 0;
     if (typeof next !== "function" && next.length > jsonSliceBytes) {
+      if (this.#measuredBytes === undefined) this.#takenBytes = takenBytes + jsonSliceBytes;
       this.#queue[this.#head] = next.subarray(jsonSliceBytes);
       next = next.subarray(0, jsonSliceBytes);
     } else if (++this.#head * 2 >= this.#queue.length) {
