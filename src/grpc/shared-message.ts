@@ -13,6 +13,7 @@ export const sharedMessageMax = defaultMaxFrameSize - prefixSize;
 export class SharedMessage {
   /** Immutable. */
   readonly frame: Uint8Array;
+  #payload: Uint8Array | undefined;
 
   /** @param size - bytes of all parts, at most {@link sharedMessageMax}. */
   constructor(parts: readonly Uint8Array[], size: number) {
@@ -30,11 +31,11 @@ export class SharedMessage {
   }
 
   get message(): Uint8Array {
-    return this.frame.subarray(frameHeaderSize + prefixSize);
+    return this.payload.subarray(prefixSize);
   }
 
-  /** The message with its prefix. */
+  /** The message with its prefix, for queues. A copy, because the frame would keep Node.js's whole buffer pool in memory. */
   get payload(): Uint8Array {
-    return this.frame.subarray(frameHeaderSize);
+    return (this.#payload ??= new Uint8Array(this.frame.subarray(frameHeaderSize)));
   }
 }

@@ -1,11 +1,11 @@
 /** A server-streaming or bidirectional call. */
 import { assert } from "../base/assert.ts";
-import { copyBytes, emptyBytes } from "../base/bytes.ts";
+import { copyBytes, emptyBytes, joinBytes } from "../base/bytes.ts";
 import { frameHeaderSize } from "../http2/frame.ts";
 import { Code, reasons } from "../wire/errors.ts";
 import type { BidiHandler, ServerStreamHandler, StreamCall } from "./calls.ts";
 import { type CallStart, ServerCall } from "./server-call.ts";
-import type { SharedMessage } from "./shared-message.ts";
+import { type SharedMessage, sharedMessageMax } from "./shared-message.ts";
 
 /** `send` returns false when more than this is queued in the stream. */
 export const sendHighWaterBytes = 64 * 1024;
@@ -111,7 +111,8 @@ abstract class StreamingCall extends ServerCall implements StreamCall {
       return true;
     }
     this.queuePrefix(size);
-    for (const part of parts) this.session.enqueue(this, part);
+    // Small parts may be views of much larger buffers.
+    for (const part of size > sharedMessageMax ? parts : [joinBytes(parts, size)]) this.session.enqueue(this, part);
     return this.#afterEnqueue();
   }
 

@@ -3,6 +3,7 @@
  * settles exactly once and is counted in the same metrics.
  */
 import { assert } from "../../base/assert.ts";
+import { joinBytes } from "../../base/bytes.ts";
 import type {
   CallObserver,
   CallOrigin,
@@ -331,7 +332,7 @@ export class LocalStreamCall extends LocalCall implements StreamCall {
   }
 
   sendParts(parts: readonly Uint8Array[], size: number): boolean {
-    return this.send(Buffer.concat(parts, size));
+    return this.send(joinBytes(parts, size));
   }
 
   sendShared(message: SharedMessage): boolean {

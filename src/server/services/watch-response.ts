@@ -5,6 +5,7 @@
  * watch ID, and their responses are byte-identical. The last response is cached, and is framed for sharing when a
  * second watcher needs it.
  */
+import { joinBytes } from "../../base/bytes.ts";
 import type { StreamCall } from "../../grpc/calls.ts";
 import { SharedMessage, sharedMessageMax } from "../../grpc/shared-message.ts";
 import { sharedChunkBytesMin } from "../../http2/client-budget.ts";
@@ -22,8 +23,8 @@ export class WatchResponses {
   #parts = noEvents;
   #size = 0;
   #shared: SharedMessage | undefined;
-  /** Caches long lists of small events as one buffer. The first watcher only adds the key; the second joins the list. */
-  readonly #joined = new WeakMap<readonly Uint8Array[], Uint8Array | undefined>();
+  /** Caches long lists of small events as one buffer. */
+  readonly #joined = new WeakMap<readonly Uint8Array[], Uint8Array>();
 
   constructor(context: ServiceContext) {
     this.#context = context;
@@ -39,16 +40,12 @@ export class WatchResponses {
       return;
     }
     const hasSmallEvents = this.#size > sharedMessageMax && this.#size < events.length * sharedChunkBytesMin;
-    const joined = hasSmallEvents ? this.#join(events) : undefined;
-    call.sendParts(joined === undefined ? this.#parts : [this.#parts[0], joined], this.#size);
+    call.sendParts(hasSmallEvents ? [this.#parts[0], this.#join(events)] : this.#parts, this.#size);
   }
 
-  /**
-   * Joins the events into one buffer. The client budget charges a large shared buffer once, but small buffers once per
-   * watcher.
-   */
-  #join(events: readonly Uint8Array[]): Uint8Array | undefined {
-    const joined = this.#joined.has(events) ? (this.#joined.get(events) ?? Buffer.concat(events)) : undefined;
+  /** Joins the events into one buffer. Small buffers have an object each, and the client budget charges them once per watcher. */
+  #join(events: readonly Uint8Array[]): Uint8Array {
+    const joined = this.#joined.get(events) ?? joinBytes(events, sizeOfEvents(events));
     this.#joined.set(events, joined);
     return joined;
   }

@@ -17,12 +17,14 @@ import {
   writeVarint,
 } from "./wire-writer.ts";
 
+const pooledEventBytesMax = 8192;
+
 /** Field 11 of WatchResponse: an Event {type, kv, prev_kv} built from encoded pairs. */
 export function encodeEvent(type: EventType, kv: Uint8Array, prevKv?: Uint8Array): Uint8Array {
   const inner = sizeOfEventBody(type, kv.length, prevKv?.length);
-  // Every byte is overwritten. Not from a slab, because a slow watcher that retains one event would retain the whole
-  // slab.
-  const target = Buffer.allocUnsafe(sizeOfLength(inner));
+  // Every byte is overwritten. A queued event from Node.js's pool would retain the whole pool; queues copy only small ones.
+  const size = sizeOfLength(inner);
+  const target = size > pooledEventBytesMax ? Buffer.allocUnsafeSlow(size) : Buffer.allocUnsafe(size);
   target[0] = 0x5a;
   let at = writeVarint(target, 1, inner);
   at = writeNumberField(target, at, 0x08, type);
