@@ -30,7 +30,7 @@ const prefixes = {
   medium: { keys: 200, valueBytes: 20_000, keysPerTxn: 1 },
   large: { keys: callsMax, valueBytes: largeBytes, keysPerTxn: 1 },
   /** Deleted in one revision, which is too large to hold in memory. */
-  deleted: { keys: 2048, valueBytes: 1000, keysPerTxn: 128 },
+  deleted: { keys: 5120, valueBytes: 1000, keysPerTxn: 128 },
 };
 type Prefix = keyof typeof prefixes;
 
