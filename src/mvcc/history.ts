@@ -8,6 +8,14 @@ import type { Core } from "./core.ts";
 
 const chunkRowsMax = 256;
 const chunkBytesMax = 256 * 1024;
+/** The objects of a change, and the buffer that its views keep in memory. */
+const changeOverheadBytes = 768;
+
+/** Estimates the memory of one chunk from {@link readChanges}, of `count` changes that have `bytes` together. */
+export function chunkMemory(count: number, bytes: number): number {
+  const rows = Math.min(count, chunkRowsMax);
+  return rows * changeOverheadBytes + Math.min(Math.ceil((bytes * rows) / Math.max(count, 1)), chunkBytesMax);
+}
 
 export interface ChangeChunk {
   readonly changes: readonly Change[];

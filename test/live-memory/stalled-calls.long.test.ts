@@ -72,14 +72,7 @@ beforeAll(async () => {
 
 afterAll(() => removeFolder(folder));
 
-/** `StoredEvents.encode` holds up to 256 changes for each pass over the events, which nothing charges. */
-const knownFailure = "watch of a large revision";
-
-test.each(isSample ? sample : allCells.filter(([kind]) => kind !== knownFailure))("%s, %s, %s", compare);
-
-test.each(isSample ? [] : (["gRPC", "JSON"] as const))(`known failure: ${knownFailure}, %s`, (transport) =>
-  expect(compare(knownFailure, transport, "uncached")).rejects.toThrow("bytes are charged for each call"),
-);
+test.each(isSample ? sample : allCells)("%s, %s, %s", compare);
 
 async function compare(...[kind, transport, values]: Cell): Promise<void> {
   const target = await startTarget(transports[transport], limitsMiB[values]);

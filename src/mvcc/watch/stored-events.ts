@@ -6,6 +6,7 @@ import { assert } from "../../base/assert.ts";
 import { reading, type Wait, withReadAhead } from "../../base/waits.ts";
 import { encodeEvent } from "../../wire/hot/watch.ts";
 import type { RetainedRevision } from "../history-hold.ts";
+import { chunkMemory } from "../history.ts";
 import { eventTypeOf } from "./event-variant.ts";
 
 export class StoredEvents {
@@ -35,6 +36,11 @@ export class StoredEvents {
     else this.fragmentSizes.push(size);
     this.encodedBytes += size;
     this.length++;
+  }
+
+  /** The memory that a suspended {@link encode} holds. */
+  get encoderBytes(): number {
+    return chunkMemory(this.length, this.encodedBytes);
   }
 
   /** The encoded events in order. Each takes a bounded amount of work. */

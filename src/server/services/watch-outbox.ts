@@ -86,8 +86,9 @@ export class WatchOutbox implements PacedReader {
       this.resume();
     };
     // A chunk has whole events, and each stream encodes its own.
-    const { encodedBytes, length } = response.events;
-    if (this.#call.reserve(chunkBytes + Math.ceil(encodedBytes / Math.max(length, 1)), start)) start();
+    const { encodedBytes, encoderBytes, length } = response.events;
+    const eventBytes = Math.ceil(encodedBytes / Math.max(length, 1));
+    if (this.#call.reserve(chunkBytes + eventBytes + encoderBytes * (this.#call.chunkPasses ?? 1), start)) start();
   }
 
   /** Call when the stream accepts more data. */
@@ -144,6 +145,8 @@ export class WatchOutbox implements PacedReader {
 
   *#sendChunks({ events, sizes, head }: LargeResponse): Sender {
     const passes = Array.from({ length: this.#call.chunkPasses ?? 1 }, () => events.encode());
+    const heldBytes = passes.length * events.encoderBytes;
+    this.#call.hold(heldBytes);
     for (const [index, size] of sizes.entries()) {
       const first = head(index === sizes.length - 1);
       for (const encoded of passes) {
@@ -156,6 +159,7 @@ export class WatchOutbox implements PacedReader {
         }
       }
     }
+    this.#call.hold(-heldBytes);
   }
 
   /** Returns whole events, up to and including the event that reaches `targetBytes`. */
