@@ -1,6 +1,7 @@
 /** A server-streaming or bidirectional call. */
 import { assert } from "../base/assert.ts";
 import { copyBytes, emptyBytes, joinBytes } from "../base/bytes.ts";
+import { sharedChunkBytesMin } from "../http2/client-budget.ts";
 import { frameHeaderSize } from "../http2/frame.ts";
 import { Code, reasons } from "../wire/errors.ts";
 import type { BidiHandler, ServerStreamHandler, StreamCall } from "./calls.ts";
@@ -111,8 +112,9 @@ abstract class StreamingCall extends ServerCall implements StreamCall {
       return true;
     }
     this.queuePrefix(size);
-    // Small parts may be views of much larger buffers.
-    for (const part of size > sharedMessageMax ? parts : [joinBytes(parts, size)]) this.session.enqueue(this, part);
+    // Small parts may be views of much larger buffers. Larger ones are shared between queues.
+    const isJoined = size <= sharedMessageMax && parts.every(({ length }) => length < sharedChunkBytesMin);
+    for (const part of isJoined ? [joinBytes(parts, size)] : parts) this.session.enqueue(this, part);
     return this.#afterEnqueue();
   }
 

@@ -17,7 +17,8 @@ import {
   writeVarint,
 } from "./wire-writer.ts";
 
-const pooledEventBytesMax = 8192;
+/** Below `sharedChunkBytesMin` of the client budget. */
+const pooledEventBytesMax = 4095;
 
 /** Field 11 of WatchResponse: an Event {type, kv, prev_kv} built from encoded pairs. */
 export function encodeEvent(type: EventType, kv: Uint8Array, prevKv?: Uint8Array): Uint8Array {
