@@ -17,6 +17,8 @@ export abstract class Wait {
   isForList = false;
   /** Also waits for the read-ahead, until {@link expire}. Set it before {@link begin}. */
   hasTurn = false;
+  /** A wait that can have a turn sets this in {@link release}. */
+  isReleased = false;
   /** Whether so many others are reading that anything beyond the reader's next step would be evicted unused. */
   isMemoryContended(): boolean {
     return false;

@@ -9,18 +9,17 @@ class ListWait extends Wait {
   readonly isDone = false;
   readonly error = undefined;
   resume: (() => void) | undefined;
-  #isReleased = false;
 
   override turnFraction(): number {
-    return this.#isReleased ? 0 : 1;
+    return this.isReleased ? 0 : 1;
   }
 
   begin(resume: () => void): void {
-    if (!this.#isReleased) this.resume = resume;
+    if (!this.isReleased) this.resume = resume;
   }
 
   release(): void {
-    this.#isReleased = true;
+    this.isReleased = true;
     this.resume = undefined;
   }
 }
@@ -56,11 +55,11 @@ test("a list queues behind no other operation, and under contention behind no ot
   expect(haveBegun(...waits)).toEqual([true, false, true, true, false, true]);
 });
 
-test("cancelled lists cost the next list one deadline in all", async () => {
+test("cancelled lists cost the next list one tick in all", async () => {
   const { scheduler, list } = setUp();
   const cancelled = Array.from({ length: 1_000 }, () => list());
   const next = list();
   for (const wait of cancelled) wait.release();
-  await scheduler.runFor(101);
+  await scheduler.runFor(11);
   expect(haveBegun(next)).toEqual([true]);
 });

@@ -69,7 +69,8 @@ export class ReadTurns<Key> {
     };
     let ticks = 0;
     const deadline = this.#clock.setTicker(() => {
-      if (++ticks < ticksMax) return;
+      // A cancelled reader is never resumed.
+      if (++ticks < ticksMax && !wait.isReleased) return;
       deadline.cancel();
       wait.expire?.();
       endTurn();

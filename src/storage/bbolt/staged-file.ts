@@ -348,7 +348,6 @@ export class ReadWait extends Wait {
   #aheadBlocks = 0;
   #resume: (() => void) | undefined;
   #hasBegun = false;
-  #isReleased = false;
 
   constructor(file: StagedFile, position: number, length: number) {
     super();
@@ -380,7 +379,7 @@ export class ReadWait extends Wait {
   }
 
   begin(resume: () => void): void {
-    if (this.#isReleased) return;
+    if (this.isReleased) return;
     this.#resume = resume;
     if (this.isDone) void Promise.resolve().then(() => this.#notify());
     else if (!this.#hasBegun) this.file.start(this);
@@ -392,7 +391,7 @@ export class ReadWait extends Wait {
   }
 
   override turnFraction(): number {
-    const isEligible = this.isForList && !this.awaitsAll && !this.#hasBegun && !this.#isReleased;
+    const isEligible = this.isForList && !this.awaitsAll && !this.#hasBegun && !this.isReleased;
     return isEligible ? this.file.turnFraction(this.#aheadBlocks) : 0;
   }
 
@@ -409,7 +408,7 @@ export class ReadWait extends Wait {
   }
 
   release(): void {
-    this.#isReleased = true;
+    this.isReleased = true;
     this.#resume = undefined;
     if (this.#hasBegun) this.file.release(this);
   }
