@@ -186,7 +186,8 @@ function sameAddress(old: MemberHealth, replacement: Replacement): Roles | Outco
   if (old.isLearner && !isNamedById && !isLost) return { old: undefined, incoming: old };
   if (!isRunning(old)) return { old, incoming: undefined };
   if (old.isUp && old.name === replacement.name && !isNamedById) return { kind: "done" };
-  const reason = `${nameOf(old)} responds at ${old.peerUrls.join(",")}: stop it first, or give ${replacement.name} a different address`;
+  const stall = old.isUp ? "" : ", but its disk has stalled. If that does not end";
+  const reason = `${nameOf(old)} responds at ${old.peerUrls.join(",")}${stall}: stop it first, or give ${replacement.name} a different address`;
   return { kind: "refused", reason };
 }
 
