@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { methods } from "../../src/client/methods.ts";
 import type { Client } from "../../src/client/tools/client.ts";
 import { DiskStall, type StalledCalls } from "../../test/support/disk-stall.ts";
@@ -27,8 +28,12 @@ export interface DelayedCluster {
   readonly ports: readonly number[];
   /** Runs `measure` while this member leads. @throws if an election happened, or if the fsyncs were not delayed. */
   withLeader<Result>(member: number, measure: () => Promise<Result>): Promise<Result>;
-  /** Runs `measure` while those calls of member 0 hang. @returns its result, and the member's peak resident memory. */
-  withHungDisk<Result>(calls: StalledCalls, measure: () => Promise<Result>): Promise<[Result, peakBytes: number]>;
+  /** Runs `measure` while those calls of member 0 hang for `ms`. @returns its result, and the member's peak resident memory. */
+  withHungDisk<Result>(
+    calls: StalledCalls,
+    ms: number,
+    measure: () => Promise<Result>,
+  ): Promise<[Result, peakBytes: number]>;
   stop(): Promise<void>;
 }
 
@@ -85,18 +90,15 @@ export async function startDelayedCluster(options: DelayedClusterOptions): Promi
         assert.ok((await meanFsyncMs(port)) >= fsyncsMs[each], `the fsyncs of m${each} were not delayed`);
       return result;
     },
-    async withHungDisk(calls, measure) {
+    async withHungDisk(calls, ms, measure) {
       assert.ok(stall !== undefined, "the members have the library");
       stall.begin(calls, servers[0].folder);
-      const result = await measure().finally(() => stall.end());
+      const [result] = await Promise.all([measure(), sleep(ms).then(() => stall.end())]);
       const status = readFileSync(`/proc/${servers[0].pid}/status`, "utf8");
-      const isDurable = async (): Promise<boolean> => {
-        const { raftIndex, raftAppliedIndex } = await statusOf(clients[0]);
-        return raftIndex === raftAppliedIndex;
-      };
       const hasStalled = /^quorate_server_disk_stalls_total.* [1-9]/m.test(await metricsOf(metricsPorts[0]));
       assert.ok(hasStalled, "the disk of m0 did not stall");
-      await eventually("m0 has caught up", isDurable);
+      // This waits for a commit, so the next stall begins with an empty write buffer.
+      await clients[0].call(methods.defragment, {}, callOptions);
       return [result, Number(/^VmHWM:\s*(\d+)/m.exec(status)?.[1]) * 1024];
     },
     async stop() {

@@ -92,7 +92,7 @@ async function* runCluster(
     }
     for (const { calls, leader, row } of canHang ? hangs : []) {
       const longer = { ...load, total: Math.ceil(rate * options["hang-seconds"]) };
-      const measure = () => cluster.withHungDisk(calls, () => generator.run(longer));
+      const measure = () => cluster.withHungDisk(calls, 1000 * options["hang-seconds"], () => generator.run(longer));
       const [{ latenciesMs, retries }, peakBytes] = await cluster.withLeader(leader, measure);
       const longestMs = Math.max(...latenciesMs.filter((_, number) => number % 3 === 0));
       const values = { "Longest request": longestMs, "Failed requests": retries, "Peak MiB": peakBytes / 2 ** 20 };
