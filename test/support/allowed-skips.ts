@@ -37,6 +37,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
       "test/ci/inputs.test.ts",
       "test/ci/run.test.ts",
       "test/installation/release.test.ts",
+      "test/live-memory/defragmentation.test.ts",
       "test/process/installer-scripts.test.ts",
       "test/process/log.test.ts",
       "test/process/priority.test.ts",
