@@ -111,6 +111,10 @@ export class Members {
     return this.#running.flatMap((member) => member.logged(message));
   }
 
+  dataDirOf(index: number): string {
+    return this.#cluster.members[index].dataDir;
+  }
+
   /** Overwrites both meta pages of a stopped member's database. */
   corruptDatabase(index: number): void {
     const { dataDir } = this.#cluster.members[index];

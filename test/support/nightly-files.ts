@@ -67,6 +67,8 @@ export const nightlyFiles: readonly string[] = [
   "test/tls/auto-join.long.test.ts",
   // test/control-plane/undelete-addresses.test.ts, test/control-plane/stored-formats.test.ts
   "test/control-plane/undelete.test.ts",
+  // test/interop/stalled-disk.test.ts
+  "test/control-plane/stalled-disk.test.ts",
 ];
 
 export const isSample = process.env["QUORATE_SAMPLE"] === "1";
