@@ -132,6 +132,8 @@ export class WatchOutbox implements PacedReader {
       for (const response of this.#waiting.splice(0)) {
         if ("events" in response) {
           yield* this.#sendChunks(response);
+          // Any change of its charge may evict the call, which releases the revisions.
+          if (this.#isClosed) return;
           this.#sent(response.events.revision);
         } else {
           const size = sizeOf(response);
