@@ -118,7 +118,7 @@ const hostGlobals = [
   "Function",
 ];
 
-const protocols = ["base", "platform", "wire", "http2", "grpc"];
+const protocols = ["base", "platform", "wire", "client-budget", "http2", "grpc"];
 const formats = ["storage/bbolt", "storage/wal", "storage/snap", "storage/backend", "storage/member"];
 const replicated = ["mvcc", "lease", "auth", "alarm", "membership"];
 const member = [...protocols, "http1", "raft", ...formats, ...replicated, "peer", "hashes"];
@@ -144,8 +144,9 @@ const allowed = {
   platform: ["base", "x509"],
   wire: ["base", "platform"],
   http1: ["base", "platform"],
-  http2: ["base", "platform", "wire"],
-  grpc: ["base", "platform", "wire", "http2"],
+  "client-budget": ["base", "platform"],
+  http2: ["base", "platform", "wire", "client-budget"],
+  grpc: ["base", "platform", "wire", "client-budget", "http2"],
   raft: ["base", "wire"],
   "storage/bbolt": ["base", "platform"],
   "storage/member": ["base", "platform"],

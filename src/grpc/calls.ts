@@ -4,7 +4,7 @@
  * loss of the connection. Whatever the handler does afterwards is ignored, so handlers need no checks of their own.
  */
 import type { Histogram } from "../base/histogram.ts";
-import type { Holder } from "../http2/holder.ts";
+import type { Holder } from "../client-budget/holder.ts";
 import type { Address } from "../platform/address.ts";
 import type { TlsIdentity } from "../platform/network.ts";
 import type { MessageType } from "../wire/message-type.ts";

@@ -1,6 +1,6 @@
 /** Logs evictions. One stalled process can cause thousands in a burst, so most are only counted. */
 import { formatDuration } from "../base/duration.ts";
-import type { EvictionListener, EvictionReason } from "../http2/client-budget.ts";
+import type { EvictionListener, EvictionReason } from "../client-budget/client-budget.ts";
 import { addressText } from "../platform/address.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Logger } from "../platform/logger.ts";

@@ -3,7 +3,7 @@
  * costs one allocation. This class sends the response and ends the call. `request-messages.ts` decodes the request, and
  * the unary and streaming subclasses decide how to handle each message.
  */
-import type { Holder } from "../http2/holder.ts";
+import type { Holder } from "../client-budget/holder.ts";
 import { ErrorCode } from "../http2/error-code.ts";
 import type { HeaderField } from "../http2/header-field.ts";
 import { frameHeaderSize } from "../http2/frame.ts";

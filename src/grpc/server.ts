@@ -4,7 +4,7 @@
  */
 import { assert } from "../base/assert.ts";
 import { Histogram } from "../base/histogram.ts";
-import { ClientBudget, type EvictionListener } from "../http2/client-budget.ts";
+import { ClientBudget, type EvictionListener } from "../client-budget/client-budget.ts";
 import { InputBudget } from "../http2/input.ts";
 import { type Http2Limits, defaultLimits } from "../http2/limits.ts";
 import { BufferPool, FlushQueue } from "../http2/output.ts";

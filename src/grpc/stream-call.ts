@@ -1,7 +1,7 @@
 /** A server-streaming or bidirectional call. */
 import { assert } from "../base/assert.ts";
 import { copyBytes, emptyBytes, joinBytes } from "../base/bytes.ts";
-import { sharedChunkBytesMin } from "../http2/client-budget.ts";
+import { sharedChunkBytesMin } from "../client-budget/client-budget.ts";
 import { frameHeaderSize } from "../http2/frame.ts";
 import { Code, reasons } from "../wire/errors.ts";
 import type { BidiHandler, ServerStreamHandler, StreamCall } from "./calls.ts";

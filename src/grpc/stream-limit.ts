@@ -1,7 +1,7 @@
 /** Bounds the number of open streams of a server. Each uses memory even if its client sends and reads nothing. */
 import type { Steps, WorkMeter } from "../base/steps.ts";
-import type { ClientBudget } from "../http2/client-budget.ts";
-import { holderUnits } from "../http2/holder.ts";
+import type { ClientBudget } from "../client-budget/client-budget.ts";
+import { holderUnits } from "../client-budget/holder.ts";
 import type { Http2Stream } from "../http2/stream.ts";
 import { ServerCall } from "./server-call.ts";
 import type { ServerConnection } from "./server-connection.ts";

@@ -3,7 +3,7 @@ import { assert } from "../base/assert.ts";
 import { copyBytes } from "../base/bytes.ts";
 import { Code } from "../wire/errors.ts";
 import { ErrorCode } from "../http2/error-code.ts";
-import { isReserved } from "../http2/holder.ts";
+import { isReserved } from "../client-budget/holder.ts";
 import { type ChunkReader, keepsReservation, type UnaryCall, type UnaryHandler } from "./calls.ts";
 import { prefixSize, writePrefix } from "./message-reader.ts";
 import { type CallStart, ServerCall } from "./server-call.ts";

@@ -4,7 +4,7 @@
  */
 import type { ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
-import type { Holder } from "../http2/holder.ts";
+import type { Holder } from "../client-budget/holder.ts";
 import type { Address } from "../platform/address.ts";
 import type { HandlerResponse } from "./handler.ts";
 

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { connect, createServer, type AddressInfo, type Server, type Socket } from "node:net";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { eventually } from "../../test/support/eventually.ts";
-import { ClientBudget } from "../http2/client-budget.ts";
+import { ClientBudget } from "../client-budget/client-budget.ts";
 import { VirtualClock } from "../platform/virtual/clock.ts";
 import { Scheduler } from "../platform/virtual/scheduler.ts";
 import type { Handler } from "./handler.ts";

@@ -8,7 +8,7 @@
  * The header timeout limits how long a client that sends its headers byte by byte ("slowloris") can hold a connection.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { ClientBudget } from "../http2/client-budget.ts";
+import type { ClientBudget } from "../client-budget/client-budget.ts";
 import type { Clock, Timer } from "../platform/clock.ts";
 import type { ConnectionSlot } from "../platform/connection-limiter.ts";
 import { ConnectionHolder, type CountingSocket } from "./connection-holder.ts";

@@ -5,7 +5,7 @@
 import { createServer, ServerResponse, type IncomingMessage, type Server } from "node:http";
 import type { Duplex } from "node:stream";
 import { normalizeUrlPath } from "../base/url-path.ts";
-import type { ClientBudget } from "../http2/client-budget.ts";
+import type { ClientBudget } from "../client-budget/client-budget.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Connection, TlsIdentity } from "../platform/network.ts";
 import { applyAccessRules, type AccessRules } from "./access.ts";

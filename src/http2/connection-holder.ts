@@ -1,7 +1,7 @@
 /** Charges a connection for what belongs to no stream: the frames buffered in its socket, and an incomplete header block. */
 import type { Address } from "../platform/address.ts";
 import type { Connection, TlsIdentity } from "../platform/network.ts";
-import type { Holder } from "./holder.ts";
+import type { Holder } from "../client-budget/holder.ts";
 import type { Output } from "./output.ts";
 
 export class ConnectionHolder implements Holder {

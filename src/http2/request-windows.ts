@@ -7,7 +7,7 @@
  * Data may be in flight when a window is reduced, so only the full window is enforced.
  */
 import type { ControlFrames } from "./control-frames.ts";
-import { levels, reserveBytes } from "./holder.ts";
+import { levels, reserveBytes } from "../client-budget/holder.ts";
 
 /** The receiving state of a stream; see `Http2Stream`. */
 interface ReceivingStream {

@@ -8,7 +8,7 @@ import type { Steps } from "../base/steps.ts";
 import type { Clock } from "../platform/clock.ts";
 import { emptyBytes } from "../base/bytes.ts";
 import { type Job, sendingOperation, type Share, type Slicer, slicerOf } from "../platform/slicer.ts";
-import type { ClientBudget } from "./client-budget.ts";
+import type { ClientBudget } from "../client-budget/client-budget.ts";
 import { sliceBytes } from "./limits.ts";
 import type { Http2Session } from "./session.ts";
 import type { Http2Stream } from "./stream.ts";

@@ -5,7 +5,7 @@
 import type { Address } from "../platform/address.ts";
 import type { TlsIdentity } from "../platform/network.ts";
 import type { Share } from "../platform/slicer.ts";
-import type { Holder } from "./holder.ts";
+import type { Holder } from "../client-budget/holder.ts";
 import type { HeaderList } from "./hpack-decoder.ts";
 import type { Http2Session } from "./session.ts";
 import { ErrorCode } from "./error-code.ts";

@@ -14,7 +14,7 @@ type Row = [rule: string, seed: number, from: string, to: string, setting?: Omit
 const belowSmallest = { budgetMiB: 16 };
 
 const rowsByFile: Record<string, Row[]> = {
-  "http2/memory-queue.ts": [
+  "client-budget/memory-queue.ts": [
     ["small responses pass", 19493, "flowBytes < reserveBytes", "false"],
     ["guaranteed share", 38, "this.grantedBytes < guaranteedBytesOf(limitBytes)", "false"],
     ["grants in steps", 1334, "Math.min(limitBytes * levels.step, stepBytesMax)", "Infinity"],
@@ -25,7 +25,7 @@ const rowsByFile: Record<string, Row[]> = {
     ["started streams share a turn", 8251, "this.#started ??=", "this.#started ="],
     ["round-robin", 621, "this.waiting.delete(flow);", ""],
   ],
-  "http2/reservations.ts": [
+  "client-budget/reservations.ts": [
     ["queue of medium requests", 207, "[mediumBytesMax, Infinity]", "[Infinity]"],
     ["queue of medium responses", 1203, "reserveBytes, mediumBytesMax,", "reserveBytes,"],
     ["queue of streams", 1047, "isUnary !== true", "false"],
@@ -34,7 +34,7 @@ const rowsByFile: Record<string, Row[]> = {
     ["one probe of a waiter per second", 4680, "probe?.(stallMs)", "probe?.()", { ...belowSmallest, hasOneHost: true }],
     ["shared request progress", 463345, "flow.progressBytes - progressSeen", "progressBytes"],
   ],
-  "http2/proxy-deadlocks.ts": [
+  "client-budget/proxy-deadlocks.ts": [
     ["deadlock recovery", 317, "this.#recovering.set(flow, holder)", "{}"],
     ["recovery across connections", 1154, ">= mostBytes", "< 0"],
     ["recovery only for the proxy's host", 424, "this.#hosts.has(hostOf(holder))", "true"],
@@ -44,7 +44,7 @@ const rowsByFile: Record<string, Row[]> = {
     ["a completed request is progress", 3061, "this.#previous.delete(flow);", ""],
     ["a pause is no deadlock", 1087, "holder.isSilent !== true", "true"],
   ],
-  "http2/client-budget.ts": [
+  "client-budget/client-budget.ts": [
     ["eviction of calls", 162, "this.#idleMs(stalled) >= callStallMs", "false"],
     ["longer timeout for calls", 38, "callStallMs = 10_000", "callStallMs = 0"],
     ["early eviction at the critical level", 3843, "return isCritical &&", "return false &&"],

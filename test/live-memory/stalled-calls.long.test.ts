@@ -11,7 +11,7 @@ import { connect as connectTls } from "node:tls";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import type { Client } from "../../src/client/tools/client.ts";
-import { checkPeriodMs } from "../../src/http2/holder.ts";
+import { checkPeriodMs } from "../../src/client-budget/holder.ts";
 import { connect as connectClient, withClient } from "../support/client.ts";
 import { issueCertificates } from "../support/cluster-tls.ts";
 import { eventually } from "../support/eventually.ts";

@@ -1,6 +1,6 @@
 /** The wait of a large request body for its memory. Until it ends, the body stays in the client and the socket. */
 import { Wait } from "../../base/waits.ts";
-import { isReserved } from "../../http2/holder.ts";
+import { isReserved } from "../../client-budget/holder.ts";
 import type { ExchangeHolder } from "./exchange-holder.ts";
 
 export class BodyReservation extends Wait {

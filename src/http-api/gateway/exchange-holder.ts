@@ -1,7 +1,7 @@
 /** Charges one gateway request to the server's client budget, until its connection or stream has closed. */
-import type { ClientBudget } from "../../http2/client-budget.ts";
-import type { Holder } from "../../http2/holder.ts";
-import type { Direction } from "../../http2/memory-queue.ts";
+import type { ClientBudget } from "../../client-budget/client-budget.ts";
+import type { Holder } from "../../client-budget/holder.ts";
+import type { Direction } from "../../client-budget/memory-queue.ts";
 import type { Address } from "../../platform/address.ts";
 
 /**

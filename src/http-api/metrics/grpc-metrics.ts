@@ -1,6 +1,6 @@
 /** Metrics of the gRPC server, with the names of Go's grpc-prometheus. */
 import type { MethodStats } from "../../grpc/calls.ts";
-import { type ClientBudget, evictionReasons } from "../../http2/client-budget.ts";
+import { type ClientBudget, evictionReasons } from "../../client-budget/client-budget.ts";
 import { Code } from "../../wire/errors.ts";
 import type { MetricsRegistry, Sample } from "./registry.ts";
 

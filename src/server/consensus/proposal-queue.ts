@@ -1,5 +1,5 @@
 /** The proposals that wait to be passed to Raft, oldest first, and their total size. */
-import { reserveBytes } from "../../http2/holder.ts";
+import { reserveBytes } from "../../client-budget/holder.ts";
 
 /** The memory of a queued proposal and its call, besides the entry. */
 const OVERHEAD_BYTES = 1024;

@@ -8,8 +8,8 @@
  * - a write is about to be rejected that would fit without the pinned pages.
  */
 import type { UnaryCall } from "../../grpc/calls.ts";
-import type { ClientBudget } from "../../http2/client-budget.ts";
-import { stallMs } from "../../http2/holder.ts";
+import type { ClientBudget } from "../../client-budget/client-budget.ts";
+import { stallMs } from "../../client-budget/holder.ts";
 import type { Timer } from "../../platform/clock.ts";
 import type { Member } from "../contract/member.ts";
 

@@ -1,7 +1,7 @@
 /** All gRPC services of a member, on one server. */
 import type { HealthService } from "../../grpc/health.ts";
 import type { GrpcServer } from "../../grpc/server.ts";
-import { reserveBytes } from "../../http2/holder.ts";
+import { reserveBytes } from "../../client-budget/holder.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import type { RequestAudit } from "../contract/audit.ts";
 import type { HostSource } from "../contract/host.ts";

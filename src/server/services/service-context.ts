@@ -9,7 +9,7 @@ import { type LeasedKeys, requireRange, requireTxn } from "../../auth/request-pe
 import { copyBytes } from "../../base/bytes.ts";
 import { CorruptionError } from "../../base/corruption.ts";
 import type { StreamCall, UnaryCall } from "../../grpc/calls.ts";
-import type { ClientBudget } from "../../http2/client-budget.ts";
+import type { ClientBudget } from "../../client-budget/client-budget.ts";
 import { DiskError } from "../../platform/disk.ts";
 import { diagnosticHeader } from "../../wire/diagnostic-header.ts";
 import { Code, EtcdError } from "../../wire/errors.ts";

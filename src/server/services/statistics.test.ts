@@ -7,7 +7,7 @@ import { methods } from "../../client/methods.ts";
 import type { SentListener } from "../../grpc/calls.ts";
 import { GrpcServer } from "../../grpc/server.ts";
 import { GatewayExchange } from "../../http-api/gateway/exchange.ts";
-import type { Holder } from "../../http2/holder.ts";
+import type { Holder } from "../../client-budget/holder.ts";
 import { Code } from "../../wire/errors.ts";
 import { registerServices } from "./register.ts";
 

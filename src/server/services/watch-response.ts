@@ -8,7 +8,7 @@
 import { joinBytes } from "../../base/bytes.ts";
 import type { StreamCall } from "../../grpc/calls.ts";
 import { SharedMessage, sharedMessageMax } from "../../grpc/shared-message.ts";
-import { sharedChunkBytesMin } from "../../http2/client-budget.ts";
+import { sharedChunkBytesMin } from "../../client-budget/client-budget.ts";
 import { sizeOfEvents } from "../../mvcc/watch/watch-stream.ts";
 import { encodeWatchResponseHead } from "../../wire/hot/watch.ts";
 import type { ServiceContext } from "./service-context.ts";

@@ -10,7 +10,7 @@ import { ShardedMap } from "../../base/sharded-map.ts";
 import type { Steps } from "../../base/steps.ts";
 import { copyBytes } from "../../base/bytes.ts";
 import type { StreamCall } from "../../grpc/calls.ts";
-import { isReserved } from "../../http2/holder.ts";
+import { isReserved } from "../../client-budget/holder.ts";
 import { StoredEvents } from "../../mvcc/watch/stored-events.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import {
