@@ -14,7 +14,7 @@ import {
   guaranteedBytesOf,
   type Holder,
   holderUnits,
-  isReserved,
+  isSmall,
   levels,
   reserveBytes,
   stallMs,
@@ -116,14 +116,14 @@ export class ClientBudget {
    * Reserves memory before it is spent, until the holder ends or {@link unreserve}. A holder has one reservation, which a
    * further call replaces; within its direction and size class, that needs no wait.
    *
-   * @returns false if the holder must wait. `granted` is then called when the memory is reserved, unless the holder ends first.
+   * @returns false if the holder must wait. `onGranted` is then called when the memory is reserved, unless the holder ends first.
    */
-  reserve(holder: Holder, direction: Direction, bytes: number, granted: () => void): boolean {
-    if (bytes <= unreservedBytesMax || (isReserved(bytes) && this.isAmple)) return true;
+  reserve(holder: Holder, direction: Direction, bytes: number, onGranted: () => void): boolean {
+    if (bytes <= unreservedBytesMax || (isSmall(bytes) && this.isAmple)) return true;
     this.#accountOf(holder);
     // An estimate must not get its holder evicted. What it really holds is charged in full.
     const reservedBytes = Math.min(bytes, Math.floor(this.limitBytes / 2));
-    return this.#reservations.reserve(holder, direction, reservedBytes, granted);
+    return this.#reservations.reserve(holder, direction, reservedBytes, onGranted);
   }
 
   unreserve(holder: Holder): void {
@@ -143,7 +143,7 @@ export class ClientBudget {
   admits(bytes: number, backlogBytes: number, isBulk: boolean): boolean {
     if (backlogBytes > backpressureBacklogBytesMax)
       return backlogBytes < backlogBytesMax && !this.#exceeds(levels.half);
-    return isReserved(backlogBytes + bytes) || !this.#exceeds(isBulk ? levels.full : levels.critical);
+    return isSmall(backlogBytes + bytes) || !this.#exceeds(isBulk ? levels.full : levels.critical);
   }
 
   /** Charges a queued chunk until {@link release}. Its holder must then be passed to {@link update}. */
@@ -355,7 +355,7 @@ export class ClientBudget {
     if (account === undefined || holder === this.#exempt?.holder) return undefined;
     const bytes = this.#sizeOf(holder);
     const isActive = this.#idleMs(holder) < stallMs && !this.#reservations.isForced(holder);
-    const kind = isReserved(bytes) ? 2 : Number(holder.path === undefined);
+    const kind = isSmall(bytes) ? 2 : Number(holder.path === undefined);
     const weight = isActive ? Math.min(account.total.bytes, 2 ** 31) : bytes;
     // One byte for each key: `clz32` is at most 32, and falls as its argument grows.
     return (Number(isActive) << 24) | (kind << 16) | (Math.clz32(weight) << 8) | Math.clz32(bytes);

@@ -73,7 +73,7 @@ export interface Holder {
   refuse?(): void;
 }
 
-/** Whether this much memory is available to every stream at any time. */
-export function isReserved(bytes: number): boolean {
+/** Whether this much memory is available to every stream at any time, without a reservation. */
+export function isSmall(bytes: number): boolean {
   return bytes <= reserveBytes;
 }

@@ -39,8 +39,8 @@ export interface Reservation {
   readonly flow: Flow;
   readonly firstBytes: number;
   bytes: number;
-  /** Undefined once it is granted. */
-  granted: (() => void) | undefined;
+  /** Called when it is granted. Undefined from then on. */
+  onGranted: (() => void) | undefined;
   /** The request that stays in memory, and in its queue, while this response waits. */
   request?: Reservation | undefined;
   /** The grant is recent while this is positive. */

@@ -48,7 +48,7 @@ export class Reservations {
   }
 
   isGranted(holder: Holder): boolean {
-    return this.has(holder) && this.#byHolder.get(holder)?.granted === undefined;
+    return this.has(holder) && this.#byHolder.get(holder)?.onGranted === undefined;
   }
 
   /** @see Reservation.isForced */
@@ -57,7 +57,7 @@ export class Reservations {
   }
 
   /** @see ClientBudget.reserve */
-  reserve(holder: Holder, direction: Direction, bytes: number, granted: () => void): boolean {
+  reserve(holder: Holder, direction: Direction, bytes: number, onGranted: () => void): boolean {
     const earlier = this.#byHolder.get(holder);
     if (earlier !== undefined && covers(earlier, direction, bytes)) return this.#resize(earlier, bytes);
     this.release(holder);
@@ -69,7 +69,7 @@ export class Reservations {
       flow,
       firstBytes: bytes,
       bytes,
-      granted,
+      onGranted,
       recentMs: stallMs,
       progressSeen: 0,
       isForced: false,
@@ -98,7 +98,7 @@ export class Reservations {
     const reservation = this.#byHolder.get(holder);
     if (reservation === undefined) return;
     this.#byHolder.delete(holder);
-    if (reservation.granted !== undefined) return this.#stopWaiting(reservation);
+    if (reservation.onGranted !== undefined) return this.#stopWaiting(reservation);
     reservation.queue.count(reservation, -1);
     if (reservation.queue === this.#largeStreams) this.#startedStreams.add(holder);
     this.#deadlocks.onReleased(reservation);
@@ -121,7 +121,7 @@ export class Reservations {
     const reservation = this.#byHolder.get(holder);
     if (reservation === undefined) return progressBytes;
     const { flow, queue, progressSeen } = reservation;
-    if (reservation.granted !== undefined) {
+    if (reservation.onGranted !== undefined) {
       const isSilent = holder.isSilent === true;
       // A probed waiter misses the grants of this check, so probing it at each could starve it.
       if (queue.isSlow) holder.probe?.(stallMs);
@@ -163,7 +163,7 @@ export class Reservations {
   }
 
   #resize(reservation: Reservation, bytes: number): boolean {
-    const isGranted = reservation.granted === undefined;
+    const isGranted = reservation.onGranted === undefined;
     if (bytes === reservation.bytes) return isGranted;
     if (isGranted) reservation.queue.count(reservation, -1);
     reservation.bytes = bytes;
@@ -172,7 +172,7 @@ export class Reservations {
   }
 
   #grant(reservation: Reservation): void {
-    reservation.granted = undefined;
+    reservation.onGranted = undefined;
     reservation.progressSeen = reservation.flow.progressBytes;
     reservation.queue.count(reservation, 1);
     this.#memory.charge(reservation.holder, reservation.bytes);
@@ -199,10 +199,10 @@ export class Reservations {
         if (waiter === undefined) continue;
         waiter.isForced = fitting === undefined && this.#deadlocks.isOfProxy(waiter.holder);
         hasGranted = true;
-        const { granted, holder } = waiter;
+        const { onGranted, holder } = waiter;
         this.#stopWaiting(waiter);
         this.#grant(waiter);
-        if (this.has(holder)) granted?.();
+        if (this.has(holder)) onGranted?.();
         if (this.#slicer.meter.spend(holderUnits)) yield;
       }
     }

@@ -88,9 +88,9 @@ interface CallContext extends MeteredCall, CallProgress {
   /**
    * Reserves the memory of a response before it is produced, until the call ends or {@link unreserve}.
    *
-   * @returns false if the response must wait. `granted` is then called when it may start, unless the call ends first.
+   * @returns false if the response must wait. `onGranted` is then called when it may start, unless the call ends first.
    */
-  reserve(bytes: number, granted: () => void): boolean;
+  reserve(bytes: number, onGranted: () => void): boolean;
   unreserve(): void;
 }
 

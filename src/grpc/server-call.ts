@@ -108,8 +108,8 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Receiv
     this.session.hold(this, change);
   }
 
-  reserve(bytes: number, granted: () => void): boolean {
-    return MemoryWait.note(this, this.session.reserve(this, "response", bytes, granted), this.connection.clock);
+  reserve(bytes: number, onGranted: () => void): boolean {
+    return MemoryWait.note(this, this.session.reserve(this, "response", bytes, onGranted), this.connection.clock);
   }
 
   unreserve(): void {

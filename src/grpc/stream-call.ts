@@ -42,9 +42,9 @@ abstract class StreamingCall extends ServerCall implements StreamCall {
     return this.session.scheduler.isBacklogged;
   }
 
-  override reserve(bytes: number, granted: () => void): boolean {
+  override reserve(bytes: number, onGranted: () => void): boolean {
     this.#hasReservation = true;
-    return super.reserve(bytes, granted);
+    return super.reserve(bytes, onGranted);
   }
 
   override unreserve(): void {

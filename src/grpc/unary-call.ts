@@ -3,7 +3,7 @@ import { assert } from "../base/assert.ts";
 import { copyBytes } from "../base/bytes.ts";
 import { Code } from "../wire/errors.ts";
 import { ErrorCode } from "../http2/error-code.ts";
-import { isReserved } from "../client-budget/holder.ts";
+import { isSmall } from "../client-budget/holder.ts";
 import { type ChunkReader, keepsReservation, type UnaryCall, type UnaryHandler } from "./calls.ts";
 import { prefixSize, writePrefix } from "./message-reader.ts";
 import { type CallStart, ServerCall } from "./server-call.ts";
@@ -142,12 +142,12 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
 
   mayAllocate(length: number): boolean {
     // Under a reduced window, thousands of small requests may be incomplete at once, and have no reservation.
-    return !this.#requested && !isReserved(length) && this.#reserveRequest(length);
+    return !this.#requested && !isSmall(length) && this.#reserveRequest(length);
   }
 
   #reserveRequest(length: number): boolean {
     if (this.isWithheld) return false;
-    if (isReserved(length) || this.session.reserve(this, "request", length, () => this.#resumeRequest())) return true;
+    if (isSmall(length) || this.session.reserve(this, "request", length, () => this.#resumeRequest())) return true;
     this.session.windows.withhold(this);
     return false;
   }
@@ -162,7 +162,7 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
   }
 
   #handle(request: Uint8Array): void {
-    if (!isReserved(request.length) && !keepsReservation(this.method)) this.unreserve();
+    if (!isSmall(request.length) && !keepsReservation(this.method)) this.unreserve();
     if (!this.isSettled) this.#handler(this, request);
   }
 

@@ -211,8 +211,8 @@ export class Http2Session extends FrameWriter {
   }
 
   /** @see ClientBudget.reserve */
-  reserve(stream: Http2Stream, direction: Direction, bytes: number, granted: () => void): boolean {
-    return !stream.closed && (this.#budget?.reserve(stream, direction, bytes, granted) ?? true);
+  reserve(stream: Http2Stream, direction: Direction, bytes: number, onGranted: () => void): boolean {
+    return !stream.closed && (this.#budget?.reserve(stream, direction, bytes, onGranted) ?? true);
   }
 
   unreserve(stream: Http2Stream): void {

@@ -70,9 +70,9 @@ export class ExchangeHolder implements Holder {
   }
 
   /** @see ClientBudget.reserve */
-  reserve(direction: Direction, bytes: number, granted: () => void): boolean {
+  reserve(direction: Direction, bytes: number, onGranted: () => void): boolean {
     this.#isResponding = direction === "response";
-    return !this.#isClosed && this.#budget.reserve(this, direction, bytes, granted);
+    return !this.#isClosed && this.#budget.reserve(this, direction, bytes, onGranted);
   }
 
   unreserve(): void {

@@ -97,9 +97,9 @@ abstract class LocalCall implements HandledCall {
     this.holder.hold(change);
   }
 
-  reserve(bytes: number, granted: () => void): boolean {
+  reserve(bytes: number, onGranted: () => void): boolean {
     return (
-      !this.isSettled && MemoryWait.note(this, this.holder.reserve("response", bytes, granted), this.context.clock)
+      !this.isSettled && MemoryWait.note(this, this.holder.reserve("response", bytes, onGranted), this.context.clock)
     );
   }
 

@@ -10,7 +10,7 @@ import { ShardedMap } from "../../base/sharded-map.ts";
 import type { Steps } from "../../base/steps.ts";
 import { copyBytes } from "../../base/bytes.ts";
 import type { StreamCall } from "../../grpc/calls.ts";
-import { isReserved } from "../../client-budget/holder.ts";
+import { isSmall } from "../../client-budget/holder.ts";
 import { StoredEvents } from "../../mvcc/watch/stored-events.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import {
@@ -147,7 +147,7 @@ class WatchSession implements WatchSink {
   accepts(bytes: number): boolean {
     const call = this.#call;
     const backlogBytes = call.bufferedBytes + (this.#outbox?.waitingBytes ?? 0);
-    const isAccepted = isReserved(backlogBytes + bytes) || this.#admits(bytes, backlogBytes);
+    const isAccepted = isSmall(backlogBytes + bytes) || this.#admits(bytes, backlogBytes);
     this.#rejectedBytes = isAccepted ? 0 : bytes;
     return isAccepted && this.#path?.isBlocked !== true;
   }
