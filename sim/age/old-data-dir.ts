@@ -4,7 +4,7 @@ import { promisify } from "node:util";
 import { type ClusterFlags, newCluster } from "../../src/offline/restore/new-cluster.ts";
 import { addMembers, bumpRevision, type RestoreHost } from "../../src/offline/restore/new-member.ts";
 import { encodeInitialV2Store } from "../../src/offline/restore/v2store.ts";
-import { BOOTSTRAP_TERM } from "../../src/server/cluster/log-history.ts";
+import { BOOTSTRAP_TERM } from "../../src/server/cluster/identity/log-history.ts";
 import { Backend } from "../../src/storage/backend/backend.ts";
 import { saveSnapshot } from "../../src/storage/snap/snap-files.ts";
 import { Wal } from "../../src/storage/wal/wal.ts";

@@ -5,7 +5,7 @@ import { Raft } from "../../src/raft/raft.ts";
 import { RaftLog } from "../../src/raft/log.ts";
 import { RawNode } from "../../src/raft/raw-node.ts";
 import { Tracker } from "../../src/raft/tracker.ts";
-import { HistoryCheck } from "../../src/server/cluster/history-check.ts";
+import { HistoryCheck } from "../../src/server/cluster/identity/history-check.ts";
 import { ReadIndex } from "../../src/server/consensus/read-index.ts";
 import { SoleVoter } from "../../src/server/consensus/sole-voter.ts";
 import { ConfChangeType, type Message, MessageType, NONE } from "../../src/wire/raft/types.ts";

@@ -1,6 +1,6 @@
 /** Mutations that spread silent corruption. The runs of `run/bit-flips.ts` must catch them. */
 import { CopyVote } from "../../src/repair/copy-vote.ts";
-import { SnapshotVerifier } from "../../src/server/cluster/snapshot-verifier.ts";
+import { SnapshotVerifier } from "../../src/server/cluster/snapshots/snapshot-verifier.ts";
 import { wrap } from "../world/wrap.ts";
 import type { Mutation } from "./mutation.ts";
 

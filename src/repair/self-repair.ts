@@ -17,7 +17,7 @@ import { replaceCommand } from "../membership/member-commands.ts";
 import { parseUrlsMap } from "../membership/peer-urls.ts";
 import type { ClusterMembers } from "../peer/client.ts";
 import { databaseScanMs } from "../peer/limits.ts";
-import type { LogHistory } from "../server/cluster/log-history.ts";
+import type { LogHistory } from "../server/cluster/identity/log-history.ts";
 import { markers } from "../storage/member/file-kinds.ts";
 import { MemberFiles } from "../storage/member/member-files.ts";
 import type { MemberConfig } from "../server/contract/config.ts";

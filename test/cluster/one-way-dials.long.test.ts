@@ -1,7 +1,7 @@
 /** A new member that its peers can dial, but that cannot dial some or all of them. */
 import { afterEach, expect, test, vi } from "vitest";
 import { PeerClient } from "../../src/peer/client.ts";
-import { HistoryCheck } from "../../src/server/cluster/history-check.ts";
+import { HistoryCheck } from "../../src/server/cluster/identity/history-check.ts";
 import { backUp, isolatedCount, launch, memberOf, read, restore, startAll, write } from "../support/lost-volumes.ts";
 import { VirtualFleet } from "../support/virtual-fleet.ts";
 

@@ -2,7 +2,7 @@
 import { afterEach, expect, test, vi } from "vitest";
 import { runToCompletion } from "../../src/base/steps.ts";
 import { KeyIndex } from "../../src/mvcc/index/key-index.ts";
-import { VerifiedState } from "../../src/server/cluster/verified-state.ts";
+import { VerifiedState } from "../../src/server/cluster/snapshots/verified-state.ts";
 import { leaseGrant, get, propose, put, putRequest } from "../support/member.ts";
 import { VirtualCluster } from "../support/virtual-cluster.ts";
 

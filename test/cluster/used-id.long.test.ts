@@ -1,8 +1,8 @@
 /** A member whose volume is lost never takes part under its old ID, and every legitimate first start still works. */
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { replaceMember } from "../../src/repair/replace-member.ts";
-import { FirstPublication } from "../../src/server/cluster/first-publication.ts";
-import { SnapshotVerifier } from "../../src/server/cluster/snapshot-verifier.ts";
+import { FirstPublication } from "../../src/server/cluster/identity/first-publication.ts";
+import { SnapshotVerifier } from "../../src/server/cluster/snapshots/snapshot-verifier.ts";
 import { UsedIdError } from "../../src/server/contract/start-error.ts";
 import {
   grownCluster,

@@ -20,7 +20,7 @@ import type { WalSnapshot } from "../../storage/wal/wal-snapshot.ts";
 import { Wal } from "../../storage/wal/wal.ts";
 import { Metadata } from "../../wire/gen/etcdserverpb/etcdserver.ts";
 import { createConfState, type Entry } from "../../wire/raft/types.ts";
-import { LogHistory } from "../cluster/log-history.ts";
+import { LogHistory } from "../cluster/identity/log-history.ts";
 import type { MemberConfig } from "../contract/config.ts";
 import { MismatchedDataError } from "../contract/start-error.ts";
 import { WalMetrics } from "../contract/wal-metrics.ts";

@@ -29,7 +29,7 @@ import type { WalSnapshot } from "../../storage/wal/wal-snapshot.ts";
 import { type OpenedWal, Wal, type WalOptions } from "../../storage/wal/wal.ts";
 import { Metadata } from "../../wire/gen/etcdserverpb/etcdserver.ts";
 import type { Entry, HardState, Snapshot } from "../../wire/raft/types.ts";
-import { BOOTSTRAP_TERM } from "../cluster/log-history.ts";
+import { BOOTSTRAP_TERM } from "../cluster/identity/log-history.ts";
 import type { Bootstrapped, DataDir } from "../contract/bootstrapped.ts";
 import type { MemberConfig } from "../contract/config.ts";
 import { checkV2Keys } from "../apply/v2-snapshot.ts";

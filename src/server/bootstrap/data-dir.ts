@@ -11,7 +11,7 @@ import type { Logger } from "../../platform/logger.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { removeTemporaryCopies } from "../../storage/backend/defrag.ts";
 import { newestSnapshotName } from "../../storage/snap/snap-files.ts";
-import { BOOTSTRAP_TERM } from "../cluster/log-history.ts";
+import { BOOTSTRAP_TERM } from "../cluster/identity/log-history.ts";
 import { DataDirLock } from "./data-dir-lock.ts";
 import type { DataDir } from "../contract/bootstrapped.ts";
 import type { MemberConfig } from "../contract/config.ts";

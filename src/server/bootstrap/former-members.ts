@@ -11,7 +11,7 @@ import type { Backend } from "../../storage/backend/backend.ts";
 import { readConsistentIndex, readStorageVersion, readTerm } from "../../storage/backend/schema.ts";
 import { decodeConfChange } from "../../wire/raft/conf-change-codec.ts";
 import { EntryType } from "../../wire/raft/types.ts";
-import { BOOTSTRAP_TERM } from "../cluster/log-history.ts";
+import { BOOTSTRAP_TERM } from "../cluster/identity/log-history.ts";
 import type { DataDir } from "../contract/bootstrapped.ts";
 import { membersAt } from "./bootstrap-checks.ts";
 import { isAheadOf, type StoredLog, termAt } from "./stored-log.ts";

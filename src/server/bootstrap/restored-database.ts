@@ -11,7 +11,7 @@ import type { Backend } from "../../storage/backend/backend.ts";
 import { readConsistentIndex, readTerm, writeConsistentIndex } from "../../storage/backend/schema.ts";
 import { readWal } from "../../storage/wal/wal-reader.ts";
 import type { Entry } from "../../wire/raft/types.ts";
-import { BOOTSTRAP_TERM } from "../cluster/log-history.ts";
+import { BOOTSTRAP_TERM } from "../cluster/identity/log-history.ts";
 import { applyChanges } from "./bootstrap-checks.ts";
 
 /** The ConfChange entries of a WAL; none unless it is intact from index 1. */

@@ -17,7 +17,7 @@ import type { Backend } from "../../storage/backend/backend.ts";
 import { readConsistentIndex, readStorageVersion } from "../../storage/backend/schema.ts";
 import type { Skip, SkippedEntries, WalContents } from "../../storage/wal/wal-reader.ts";
 import { type ConfState, createConfState, type Entry, EntryType, type Snapshot } from "../../wire/raft/types.ts";
-import { checksumOf } from "../cluster/log-history.ts";
+import { checksumOf } from "../cluster/identity/log-history.ts";
 import type { MemberConfig } from "../contract/config.ts";
 import { applyChanges, membersAt } from "./bootstrap-checks.ts";
 import { confStateOf } from "./force-new-cluster.ts";

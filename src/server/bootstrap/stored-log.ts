@@ -11,7 +11,7 @@ import { loadNewestSnapshot, newestSnapshotName } from "../../storage/snap/snap-
 import { type ReadWal, readValidSnapshots, readWal, type Skip, tryReadWal } from "../../storage/wal/wal-reader.ts";
 import type { WalSnapshot } from "../../storage/wal/wal-snapshot.ts";
 import type { Snapshot } from "../../wire/raft/types.ts";
-import { BOOTSTRAP_TERM } from "../cluster/log-history.ts";
+import { BOOTSTRAP_TERM } from "../cluster/identity/log-history.ts";
 import type { DataDir } from "../contract/bootstrapped.ts";
 import { membersAt } from "./bootstrap-checks.ts";
 

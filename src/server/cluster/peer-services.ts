@@ -16,8 +16,8 @@ import type { LeaseExpiry } from "../background/lease-expiry.ts";
 import type { LeaseRequests } from "./lease-requests.ts";
 import type { Reconfiguration } from "./reconfiguration.ts";
 import type { OwnVersion } from "./own-version.ts";
-import { hashKv } from "./peer-hashes.ts";
-import type { UnverifiedDatabase } from "./unverified-database.ts";
+import { hashKv } from "./integrity/peer-hashes.ts";
+import type { UnverifiedDatabase } from "./snapshots/unverified-database.ts";
 import { storageVersion } from "./version-monitor.ts";
 
 export interface PeerServicesParts {

@@ -16,9 +16,9 @@ import type { Platform } from "../../platform/platform.ts";
 import { type ConfChange, ConfChangeType, type Message, MessageType } from "../../wire/raft/types.ts";
 import { leaderLeaseMs } from "../consensus/leader-lease.ts";
 import type { MemberConfig } from "../contract/config.ts";
-import type { PeerGate } from "./peer-gate.ts";
+import type { PeerGate } from "./identity/peer-gate.ts";
 import { peerDial } from "./peer-dial.ts";
-import type { SnapshotSource } from "./snapshot-source.ts";
+import type { SnapshotSource } from "./snapshots/snapshot-source.ts";
 
 /** The dial timeout is the election timeout plus this margin, as in etcd. */
 const DIAL_MARGIN_MS = 1_000;

@@ -13,7 +13,7 @@ import { readConsistentIndex, readTerm } from "../../storage/backend/schema.ts";
 import { checkDatabase } from "../../storage/bbolt/check.ts";
 import { DataDirLock } from "../../server/bootstrap/data-dir-lock.ts";
 import { readConfChanges, restoredMembers } from "../../server/bootstrap/restored-database.ts";
-import { BOOTSTRAP_TERM } from "../../server/cluster/log-history.ts";
+import { BOOTSTRAP_TERM } from "../../server/cluster/identity/log-history.ts";
 import { BoltDb } from "../../storage/bbolt/db.ts";
 import type { Tx } from "../../storage/bbolt/tx.ts";
 import { parseSnapshotDatabaseName } from "../../storage/snap/snap-files.ts";

@@ -1,10 +1,10 @@
 import { expect, test } from "vitest";
-import { ManualClock } from "../../../test/support/manual-clock.ts";
-import { testPlatform } from "../../../test/support/member.ts";
-import { databaseScanMs, snapshotResponseMs } from "../../peer/limits.ts";
-import type { PeerTransport } from "../../peer/transport.ts";
-import type { SnapshotImage } from "../../peer/types.ts";
-import { createMessage, MessageType } from "../../wire/raft/types.ts";
+import { ManualClock } from "../../../../test/support/manual-clock.ts";
+import { testPlatform } from "../../../../test/support/member.ts";
+import { databaseScanMs, snapshotResponseMs } from "../../../peer/limits.ts";
+import type { PeerTransport } from "../../../peer/transport.ts";
+import type { SnapshotImage } from "../../../peer/types.ts";
+import { createMessage, MessageType } from "../../../wire/raft/types.ts";
 import { SnapshotSource, type SnapshotSourceParts } from "./snapshot-source.ts";
 
 const GiB = 2 ** 30;

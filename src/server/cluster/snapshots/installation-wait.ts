@@ -2,8 +2,8 @@
  * Keeps a received snapshot from Raft while an earlier one is being installed. Raft would accept and queue every one, so a
  * member that waits for its disk would fill it with databases.
  */
-import { sleep } from "../../platform/sleep.ts";
-import type { MemberContext } from "../consensus/member-context.ts";
+import { sleep } from "../../../platform/sleep.ts";
+import type { MemberContext } from "../../consensus/member-context.ts";
 
 /** The leader sends the database again as soon as it is rejected, so this also paces the transfers. */
 const WAIT_MS_MAX = 30_000;

@@ -1,13 +1,13 @@
 /** The witnesses of a received snapshot: the members that its copy is compared with. */
-import { type SnapshotEvidence, sufficientWitnesses } from "../../base/corruption-verdicts.ts";
-import { hasReason, SMALL_DATABASE_BYTES_MAX } from "../../hashes/collector.ts";
-import type { Comparison } from "../../hashes/comparison.ts";
-import { isDeclined, REPAIR_PROBE_REVISION } from "../../hashes/declined.ts";
-import { type ClusterMember, formatId } from "../../membership/member.ts";
-import type { PeerClient } from "../../peer/client.ts";
-import type { MemberState } from "../apply/state.ts";
-import type { MemberContext } from "../consensus/member-context.ts";
-import type { PeerHashes, WitnessTargets } from "./peer-hashes.ts";
+import { type SnapshotEvidence, sufficientWitnesses } from "../../../base/corruption-verdicts.ts";
+import { hasReason, SMALL_DATABASE_BYTES_MAX } from "../../../hashes/collector.ts";
+import type { Comparison } from "../../../hashes/comparison.ts";
+import { isDeclined, REPAIR_PROBE_REVISION } from "../../../hashes/declined.ts";
+import { type ClusterMember, formatId } from "../../../membership/member.ts";
+import type { PeerClient } from "../../../peer/client.ts";
+import type { MemberState } from "../../apply/state.ts";
+import type { MemberContext } from "../../consensus/member-context.ts";
+import type { PeerHashes, WitnessTargets } from "../integrity/peer-hashes.ts";
 
 export const mismatchAdvice = "run `quorate doctor`, then repair or replace the member whose data is wrong";
 

@@ -9,18 +9,18 @@
  * Until the receiver has installed the snapshot and caught up, the in-memory log is not compacted, because it continues from it.
  * Source: etcd server/etcdserver/snapshot_merge.go, `sendMergedSnap`.
  */
-import { formatDuration } from "../../base/duration.ts";
-import { formatId } from "../../membership/member.ts";
-import { v2StoreOf, readMemberTable } from "../../membership/membership.ts";
-import { databaseScanMs } from "../../peer/limits.ts";
-import type { PeerTransport } from "../../peer/transport.ts";
-import type { Clock } from "../../platform/clock.ts";
-import type { Logger } from "../../platform/logger.ts";
-import type { MemoryStorage } from "../../raft/memory-storage.ts";
-import type { RawNode } from "../../raft/raw-node.ts";
-import type { Backend, SnapshotImage } from "../../storage/backend/backend.ts";
-import { readConsistentIndex, readTerm } from "../../storage/backend/schema.ts";
-import { type ConfState, createConfState, type Message } from "../../wire/raft/types.ts";
+import { formatDuration } from "../../../base/duration.ts";
+import { formatId } from "../../../membership/member.ts";
+import { v2StoreOf, readMemberTable } from "../../../membership/membership.ts";
+import { databaseScanMs } from "../../../peer/limits.ts";
+import type { PeerTransport } from "../../../peer/transport.ts";
+import type { Clock } from "../../../platform/clock.ts";
+import type { Logger } from "../../../platform/logger.ts";
+import type { MemoryStorage } from "../../../raft/memory-storage.ts";
+import type { RawNode } from "../../../raft/raw-node.ts";
+import type { Backend, SnapshotImage } from "../../../storage/backend/backend.ts";
+import { readConsistentIndex, readTerm } from "../../../storage/backend/schema.ts";
+import { type ConfState, createConfState, type Message } from "../../../wire/raft/types.ts";
 
 /** The same limit as in etcd. Each transfer pins the pages of its image. */
 const SENDING_MAX = 16;

@@ -11,24 +11,24 @@
  * server/etcdserver/server.go, `applySnapshot`.
  */
 import { join } from "node:path";
-import type { RoleAccess } from "../../auth/role-access.ts";
-import { promised } from "../../base/promised.ts";
-import { failpointsOff } from "../../base/failpoints.ts";
-import { CorruptionError } from "../../base/corruption.ts";
-import type { PreparedLeases } from "../../lease/lessor.ts";
-import type { PreparedStore } from "../../mvcc/store.ts";
-import { slicerOf } from "../../platform/slicer.ts";
-import type { BackendReader } from "../../storage/backend/bucket.ts";
-import { readConsistentIndex } from "../../storage/backend/schema.ts";
-import { saveSnapshot, snapshotDatabaseName } from "../../storage/snap/snap-files.ts";
-import type { Snapshot } from "../../wire/raft/types.ts";
-import type { MemberContext } from "../consensus/member-context.ts";
-import type { Snapshotter } from "../background/snapshotter.ts";
-import { checkV2Keys } from "../apply/v2-snapshot.ts";
-import type { Peers } from "./peers.ts";
-import type { Publication } from "./publication.ts";
+import type { RoleAccess } from "../../../auth/role-access.ts";
+import { promised } from "../../../base/promised.ts";
+import { failpointsOff } from "../../../base/failpoints.ts";
+import { CorruptionError } from "../../../base/corruption.ts";
+import type { PreparedLeases } from "../../../lease/lessor.ts";
+import type { PreparedStore } from "../../../mvcc/store.ts";
+import { slicerOf } from "../../../platform/slicer.ts";
+import type { BackendReader } from "../../../storage/backend/bucket.ts";
+import { readConsistentIndex } from "../../../storage/backend/schema.ts";
+import { saveSnapshot, snapshotDatabaseName } from "../../../storage/snap/snap-files.ts";
+import type { Snapshot } from "../../../wire/raft/types.ts";
+import type { MemberContext } from "../../consensus/member-context.ts";
+import type { Snapshotter } from "../../background/snapshotter.ts";
+import { checkV2Keys } from "../../apply/v2-snapshot.ts";
+import type { Peers } from "../peers.ts";
+import type { Publication } from "../publication.ts";
 import type { LoadedState, VerifiedState } from "./verified-state.ts";
-import type { MemberState } from "../apply/state.ts";
+import type { MemberState } from "../../apply/state.ts";
 
 /** etcd's log messages for the remaining state, which is replaced in one step. */
 const restoredParts = [

@@ -2,12 +2,12 @@
  * Compares the local database with a newer one. Within one history a revision never changes, so each row up to the local
  * revision must be equal in both, unless one side has compacted it. Unlike HashKV, this works across compactions.
  */
-import { updateCrc32c } from "../../base/crc32c.ts";
-import type { Steps, WorkMeter } from "../../base/steps.ts";
-import { reading } from "../../base/waits.ts";
-import type { BackendReader, RowPosition } from "../../storage/backend/bucket.ts";
-import { scanRows } from "../../storage/backend/scan-bucket.ts";
-import { readFinishedCompact, readScheduledCompact } from "../../storage/backend/schema.ts";
+import { updateCrc32c } from "../../../base/crc32c.ts";
+import type { Steps, WorkMeter } from "../../../base/steps.ts";
+import { reading } from "../../../base/waits.ts";
+import type { BackendReader, RowPosition } from "../../../storage/backend/bucket.ts";
+import { scanRows } from "../../../storage/backend/scan-bucket.ts";
+import { readFinishedCompact, readScheduledCompact } from "../../../storage/backend/schema.ts";
 
 export interface SharedRevisions {
   /** Whether any compared row is equal in both databases. */

@@ -10,18 +10,18 @@
  * nevertheless is kept. So is the file of a member that cannot distinguish lag from a cluster that formed without a peer.
  */
 import { join } from "node:path";
-import { CorruptionError } from "../../base/corruption.ts";
-import type { Steps } from "../../base/steps.ts";
-import { reading } from "../../base/waits.ts";
-import { formatId, isPublished } from "../../membership/member.ts";
-import { Membership } from "../../membership/membership.ts";
-import { type HashedBackend, hashBackend } from "../../mvcc/hash-backend.ts";
-import { slicerOf } from "../../platform/slicer.ts";
-import { Backend } from "../../storage/backend/backend.ts";
-import { readConsistentIndex } from "../../storage/backend/schema.ts";
-import { EtcdError } from "../../wire/errors.ts";
-import { WireError } from "../../wire/wire-error.ts";
-import type { SnapshotConflict } from "../contract/member.ts";
+import { CorruptionError } from "../../../base/corruption.ts";
+import type { Steps } from "../../../base/steps.ts";
+import { reading } from "../../../base/waits.ts";
+import { formatId, isPublished } from "../../../membership/member.ts";
+import { Membership } from "../../../membership/membership.ts";
+import { type HashedBackend, hashBackend } from "../../../mvcc/hash-backend.ts";
+import { slicerOf } from "../../../platform/slicer.ts";
+import { Backend } from "../../../storage/backend/backend.ts";
+import { readConsistentIndex } from "../../../storage/backend/schema.ts";
+import { EtcdError } from "../../../wire/errors.ts";
+import { WireError } from "../../../wire/wire-error.ts";
+import type { SnapshotConflict } from "../../contract/member.ts";
 import { compareCreatedKeys } from "./created-keys.ts";
 import { compareSharedRevisions, REVISIONS_OF_ANOTHER_HISTORY, type SharedRevisions } from "./shared-revisions.ts";
 import { type Judgement, judgeCopy, type ReceivedCopy } from "./snapshot-evidence.ts";

@@ -1,13 +1,13 @@
 /** Gathers the evidence on a received database, from the local rows and the witnesses, until `snapshotVerdict` needs no more. */
-import { scanCanConfirm, type SnapshotVerdict, snapshotVerdict } from "../../base/corruption-verdicts.ts";
-import { PRESENT } from "../../hashes/collector.ts";
-import type { Comparison } from "../../hashes/comparison.ts";
-import type { PeerTarget } from "../../hashes/peer-target.ts";
-import { Membership } from "../../membership/membership.ts";
-import { type HashedBackend, hashedRevisions } from "../../mvcc/hash-backend.ts";
-import { slicerOf } from "../../platform/slicer.ts";
-import type { Backend } from "../../storage/backend/backend.ts";
-import { hashKv } from "./peer-hashes.ts";
+import { scanCanConfirm, type SnapshotVerdict, snapshotVerdict } from "../../../base/corruption-verdicts.ts";
+import { PRESENT } from "../../../hashes/collector.ts";
+import type { Comparison } from "../../../hashes/comparison.ts";
+import type { PeerTarget } from "../../../hashes/peer-target.ts";
+import { Membership } from "../../../membership/membership.ts";
+import { type HashedBackend, hashedRevisions } from "../../../mvcc/hash-backend.ts";
+import { slicerOf } from "../../../platform/slicer.ts";
+import type { Backend } from "../../../storage/backend/backend.ts";
+import { hashKv } from "../integrity/peer-hashes.ts";
 import { compactRevisionOf, type SharedRevisions } from "./shared-revisions.ts";
 import {
   awaitsPromotion,

@@ -1,14 +1,20 @@
 /** Hashes this member's store, and compares a hash with those of its peers. */
-import { HashCollector, type HashRequest, type HashResponse, hasReason, ScanOmitted } from "../../hashes/collector.ts";
-import { Comparison } from "../../hashes/comparison.ts";
-import { type PeerTarget, peerTarget, type PeerTargetOptions } from "../../hashes/peer-target.ts";
-import { type ClusterMember, formatId } from "../../membership/member.ts";
-import type { HashSource, KeyValueHash } from "../../mvcc/hash.ts";
-import type { Store } from "../../mvcc/store.ts";
-import type { RevisionHash } from "../../peer/handlers.ts";
-import type { Clock } from "../../platform/clock.ts";
-import type { Logger } from "../../platform/logger.ts";
-import { slicerOf } from "../../platform/slicer.ts";
+import {
+  HashCollector,
+  type HashRequest,
+  type HashResponse,
+  hasReason,
+  ScanOmitted,
+} from "../../../hashes/collector.ts";
+import { Comparison } from "../../../hashes/comparison.ts";
+import { type PeerTarget, peerTarget, type PeerTargetOptions } from "../../../hashes/peer-target.ts";
+import { type ClusterMember, formatId } from "../../../membership/member.ts";
+import type { HashSource, KeyValueHash } from "../../../mvcc/hash.ts";
+import type { Store } from "../../../mvcc/store.ts";
+import type { RevisionHash } from "../../../peer/handlers.ts";
+import type { Clock } from "../../../platform/clock.ts";
+import type { Logger } from "../../../platform/logger.ts";
+import { slicerOf } from "../../../platform/slicer.ts";
 
 export interface PeerHashesParts extends Omit<PeerTargetOptions, "databaseBytes" | "leaderId" | "acceptsCopy"> {
   readonly memberId: bigint;

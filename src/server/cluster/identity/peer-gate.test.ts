@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
-import { VirtualClock } from "../../platform/virtual/clock.ts";
-import { Scheduler } from "../../platform/virtual/scheduler.ts";
-import type { Message } from "../../wire/raft/types.ts";
+import { VirtualClock } from "../../../platform/virtual/clock.ts";
+import { Scheduler } from "../../../platform/virtual/scheduler.ts";
+import type { Message } from "../../../wire/raft/types.ts";
 import { type Admission, PeerGate } from "./peer-gate.ts";
 
 const peerId = 2n;

@@ -3,12 +3,12 @@
  * forever, which a lost volume or a restore breaks. Members with different histories isolate each other; neither stops, raises
  * an alarm or changes data. The rules and their argument are in docs/decisions/0015-member-identity.md.
  */
-import { Backoff } from "../../base/backoff.ts";
-import { formatId, isPublished } from "../../membership/member.ts";
-import type { HistoryReport } from "../../peer/history-handler.ts";
-import type { PeerLink } from "../../peer/peer.ts";
-import type { Logger } from "../../platform/logger.ts";
-import { type Message, MessageType, NONE } from "../../wire/raft/types.ts";
+import { Backoff } from "../../../base/backoff.ts";
+import { formatId, isPublished } from "../../../membership/member.ts";
+import type { HistoryReport } from "../../../peer/history-handler.ts";
+import type { PeerLink } from "../../../peer/peer.ts";
+import type { Logger } from "../../../platform/logger.ts";
+import { type Message, MessageType, NONE } from "../../../wire/raft/types.ts";
 import { DirectoryIdentity } from "./directory-identity.ts";
 import { DirectoryRecorder } from "./directory-recorder.ts";
 import { IsolatedPeers } from "./isolated-peers.ts";
@@ -56,7 +56,7 @@ export class HistoryCheck {
   constructor(parts: HistoryCheckParts) {
     const { bootstrapped, applied, platform, log, lifecycle } = parts.base;
     this.#parts = parts;
-    this.#logger = log.withCaller("server/cluster/history-check.ts");
+    this.#logger = log.withCaller("server/cluster/identity/history-check.ts");
     this.#memberId = bootstrapped.memberId;
     this.log = new LogHistory(bootstrapped.storage, applied, bootstrapped, parts.base.consensus.ahead);
     this.comparison = new StateComparison(parts);

@@ -3,16 +3,16 @@
  * cannot cause a difference: after a linearizable read, a member's state includes whatever any member had applied before.
  * On a peer, `/downgrade/enabled` performs that read.
  */
-import { PRESENT, ScanOmitted } from "../../hashes/collector.ts";
-import { isDeclined } from "../../hashes/declined.ts";
-import { type ClusterMember, isPublished } from "../../membership/member.ts";
-import type { PeerClient } from "../../peer/client.ts";
-import type { RevisionHash } from "../../peer/handlers.ts";
-import { slicerOf } from "../../platform/slicer.ts";
-import type { MemberState } from "../apply/state.ts";
-import type { MemberContext } from "../consensus/member-context.ts";
-import { requestTimeoutMs } from "../contract/config.ts";
-import { hashKv, type PeerHashes } from "./peer-hashes.ts";
+import { PRESENT, ScanOmitted } from "../../../hashes/collector.ts";
+import { isDeclined } from "../../../hashes/declined.ts";
+import { type ClusterMember, isPublished } from "../../../membership/member.ts";
+import type { PeerClient } from "../../../peer/client.ts";
+import type { RevisionHash } from "../../../peer/handlers.ts";
+import { slicerOf } from "../../../platform/slicer.ts";
+import type { MemberState } from "../../apply/state.ts";
+import type { MemberContext } from "../../consensus/member-context.ts";
+import { requestTimeoutMs } from "../../contract/config.ts";
+import { hashKv, type PeerHashes } from "../integrity/peer-hashes.ts";
 
 const countAll = {
   key: Uint8Array.of(0),

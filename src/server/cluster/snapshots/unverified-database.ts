@@ -7,16 +7,16 @@
  * agreement would decide it.
  */
 import { join } from "node:path";
-import { AlarmType } from "../../alarm/alarm-store.ts";
-import { Backoff } from "../../base/backoff.ts";
-import { scanCanConfirm, type SnapshotEvidence, snapshotVerdict } from "../../base/corruption-verdicts.ts";
-import { isCostlyToScan, PRESENT } from "../../hashes/collector.ts";
-import { Comparison } from "../../hashes/comparison.ts";
-import { formatId } from "../../membership/member.ts";
-import { markers as markerKinds, type UnverifiedSnapshot } from "../../storage/member/file-kinds.ts";
-import { MemberFiles } from "../../storage/member/member-files.ts";
-import type { SnapshotConflict } from "../contract/member.ts";
-import { hashKv } from "./peer-hashes.ts";
+import { AlarmType } from "../../../alarm/alarm-store.ts";
+import { Backoff } from "../../../base/backoff.ts";
+import { scanCanConfirm, type SnapshotEvidence, snapshotVerdict } from "../../../base/corruption-verdicts.ts";
+import { isCostlyToScan, PRESENT } from "../../../hashes/collector.ts";
+import { Comparison } from "../../../hashes/comparison.ts";
+import { formatId } from "../../../membership/member.ts";
+import { markers as markerKinds, type UnverifiedSnapshot } from "../../../storage/member/file-kinds.ts";
+import { MemberFiles } from "../../../storage/member/member-files.ts";
+import type { SnapshotConflict } from "../../contract/member.ts";
+import { hashKv } from "../integrity/peer-hashes.ts";
 import {
   awaitsCompactions,
   awaitsPromotion,

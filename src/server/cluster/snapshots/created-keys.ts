@@ -2,12 +2,12 @@
  * Compares the local database with a newer one that has compacted the local revisions. Every row names the revision that
  * created its key, so a key that has survived the compaction still shows what that revision wrote.
  */
-import type { Steps, WorkMeter } from "../../base/steps.ts";
-import { reading } from "../../base/waits.ts";
-import type { BackendReader, RowPosition } from "../../storage/backend/bucket.ts";
-import { scanRows } from "../../storage/backend/scan-bucket.ts";
-import { readScheduledCompact } from "../../storage/backend/schema.ts";
-import { decodeKeyValue } from "../../wire/hot/key-value.ts";
+import type { Steps, WorkMeter } from "../../../base/steps.ts";
+import { reading } from "../../../base/waits.ts";
+import type { BackendReader, RowPosition } from "../../../storage/backend/bucket.ts";
+import { scanRows } from "../../../storage/backend/scan-bucket.ts";
+import { readScheduledCompact } from "../../../storage/backend/schema.ts";
+import { decodeKeyValue } from "../../../wire/hot/key-value.ts";
 import { REVISIONS_OF_ANOTHER_HISTORY } from "./shared-revisions.ts";
 
 /**

@@ -5,10 +5,10 @@
  * The installed file need not be the one that was verified last, because the transport keeps an existing file of the same index.
  * So the state is bound to the file's identity, which a rename preserves.
  */
-import type { PreparedLeases } from "../../lease/lessor.ts";
-import type { LoadedIndex } from "../../mvcc/restore.ts";
-import type { Clock, Timer } from "../../platform/clock.ts";
-import type { FileStatus } from "../../platform/disk.ts";
+import type { PreparedLeases } from "../../../lease/lessor.ts";
+import type { LoadedIndex } from "../../../mvcc/restore.ts";
+import type { Clock, Timer } from "../../../platform/clock.ts";
+import type { FileStatus } from "../../../platform/disk.ts";
 
 /** Raft may ignore the snapshot, and the index is as large as the member's own. */
 const KEPT_MS_MAX = 10_000;

@@ -5,13 +5,13 @@
  *   - A quorum has the same data. Members restored from different snapshots have equal Raft logs, so only their
  *     databases show the difference. A member that was added later has all its data from the leader and skips this.
  */
-import { backoffMs } from "../../base/backoff.ts";
-import { quorumSize } from "../../base/quorum.ts";
-import { type ClusterMember, formatId, isPublished } from "../../membership/member.ts";
-import type { Membership } from "../../membership/membership.ts";
-import type { MemberContext } from "../consensus/member-context.ts";
+import { backoffMs } from "../../../base/backoff.ts";
+import { quorumSize } from "../../../base/quorum.ts";
+import { type ClusterMember, formatId, isPublished } from "../../../membership/member.ts";
+import type { Membership } from "../../../membership/membership.ts";
+import type { MemberContext } from "../../consensus/member-context.ts";
 import type { HistoryCheck } from "./history-check.ts";
-import { isOnlyMember } from "./initial-members.ts";
+import { isOnlyMember } from "../initial-members.ts";
 import { BOOTSTRAP_TERM } from "./log-history.ts";
 
 const RETRY_MS_MAX = 5_000;

@@ -1,11 +1,11 @@
 /** The requests by which the history check learns the state of a peer. None of them rejects. */
-import { asError } from "../../base/errors.ts";
-import { type ClusterMember, formatId, isPublished } from "../../membership/member.ts";
-import type { PeerClient } from "../../peer/client.ts";
-import type { HistoryReport } from "../../peer/history-handler.ts";
-import type { MemberContext } from "../consensus/member-context.ts";
-import { requestTimeoutMs } from "../contract/config.ts";
-import { hedged } from "./hedged.ts";
+import { asError } from "../../../base/errors.ts";
+import { type ClusterMember, formatId, isPublished } from "../../../membership/member.ts";
+import type { PeerClient } from "../../../peer/client.ts";
+import type { HistoryReport } from "../../../peer/history-handler.ts";
+import type { MemberContext } from "../../consensus/member-context.ts";
+import { requestTimeoutMs } from "../../contract/config.ts";
+import { hedged } from "../hedged.ts";
 import type { LogHistory } from "./log-history.ts";
 
 /** Raft messages wait for a report, so a hung connection must cost less than an election timeout. */

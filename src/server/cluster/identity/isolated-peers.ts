@@ -1,7 +1,7 @@
 /** Reports the peers that are isolated, in the server log and the gauge, for as long as they run. */
-import { formatId } from "../../membership/member.ts";
-import type { Logger } from "../../platform/logger.ts";
-import type { MemberContext } from "../consensus/member-context.ts";
+import { formatId } from "../../../membership/member.ts";
+import type { Logger } from "../../../platform/logger.ts";
+import type { MemberContext } from "../../consensus/member-context.ts";
 import type { PeerReports } from "./peer-reports.ts";
 
 const PROBE_MS = 2_000;
@@ -37,7 +37,7 @@ export class IsolatedPeers {
 
   constructor(parts: IsolatedPeersParts) {
     this.#parts = parts;
-    this.#log = parts.base.log.withCaller("server/cluster/isolated-peers.ts");
+    this.#log = parts.base.log.withCaller("server/cluster/identity/isolated-peers.ts");
   }
 
   start(): void {

@@ -1,10 +1,10 @@
 /** Corruption checks on demand. Unlike the periodic checks they run on any member. */
-import { CorruptionError } from "../../base/corruption.ts";
-import { PRESENT } from "../../hashes/collector.ts";
-import { type Comparison, decisive } from "../../hashes/comparison.ts";
-import { formatId } from "../../membership/member.ts";
-import type { KeyValueHash } from "../../mvcc/hash.ts";
-import type { CopyOutcome, DataIntegrity, SnapshotConflict } from "../contract/member.ts";
+import { CorruptionError } from "../../../base/corruption.ts";
+import { PRESENT } from "../../../hashes/collector.ts";
+import { type Comparison, decisive } from "../../../hashes/comparison.ts";
+import { formatId } from "../../../membership/member.ts";
+import type { KeyValueHash } from "../../../mvcc/hash.ts";
+import type { CopyOutcome, DataIntegrity, SnapshotConflict } from "../../contract/member.ts";
 import { type CorruptionCheckParts, majorityOf, raiseAlarm, targetsOf } from "./corruption-check.ts";
 import { hashKv, type LocalHash } from "./peer-hashes.ts";
 

@@ -3,15 +3,15 @@
  * votes and the entries that it acknowledged. This is rule 1 of docs/decisions/0015-member-identity.md, and the only rule
  * that can end the process. It applies only to a first start.
  */
-import { formatId } from "../../membership/member.ts";
-import { RateLimitedLogger } from "../../peer/rate-limited-logger.ts";
-import { markers } from "../../storage/member/file-kinds.ts";
-import { MemberFiles } from "../../storage/member/member-files.ts";
-import type { MemberState } from "../apply/state.ts";
-import type { MemberContext } from "../consensus/member-context.ts";
-import { UsedIdError } from "../contract/start-error.ts";
+import { formatId } from "../../../membership/member.ts";
+import { RateLimitedLogger } from "../../../peer/rate-limited-logger.ts";
+import { markers } from "../../../storage/member/file-kinds.ts";
+import { MemberFiles } from "../../../storage/member/member-files.ts";
+import type { MemberState } from "../../apply/state.ts";
+import type { MemberContext } from "../../consensus/member-context.ts";
+import { UsedIdError } from "../../contract/start-error.ts";
 import type { DirectoryIdentity } from "./directory-identity.ts";
-import { isOnlyMember, knownPeers } from "./initial-members.ts";
+import { isOnlyMember, knownPeers } from "../initial-members.ts";
 import { BOOTSTRAP_TERM, type LogHistory } from "./log-history.ts";
 import { listsAsStarted, type PeerReport, type PeerReports } from "./peer-reports.ts";
 

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { createStderrLogger } from "../../platform/node/stderr-logger.ts";
-import { createVirtualPlatform, Scheduler, VirtualDrive, VirtualInternet } from "../../platform/virtual/index.ts";
+import { createStderrLogger } from "../../../platform/node/stderr-logger.ts";
+import { createVirtualPlatform, Scheduler, VirtualDrive, VirtualInternet } from "../../../platform/virtual/index.ts";
 import { type LoadedState, VerifiedState } from "./verified-state.ts";
 
 const state = {} as LoadedState;

@@ -4,25 +4,25 @@
  * A mismatch at the same revision and compact revision prevents the start, or raises the CORRUPT alarm, which stops all writes.
  * Unlike in etcd, learners are not asked, so that a learner cannot stop the cluster. Source: etcd server/etcdserver/corrupt.go.
  */
-import { memberVerdict } from "../../base/corruption-verdicts.ts";
-import { AlarmType } from "../../alarm/alarm-store.ts";
-import { CorruptionError } from "../../base/corruption.ts";
-import { formatDuration } from "../../base/duration.ts";
-import { PRESENT } from "../../hashes/collector.ts";
-import type { Comparison } from "../../hashes/comparison.ts";
-import { isDeclined } from "../../hashes/declined.ts";
-import type { PeerTarget } from "../../hashes/peer-target.ts";
-import { type ClusterMember, formatId } from "../../membership/member.ts";
-import type { Membership } from "../../membership/membership.ts";
-import type { KeyValueHash } from "../../mvcc/hash.ts";
-import type { Store } from "../../mvcc/store.ts";
-import type { RevisionHash } from "../../peer/handlers.ts";
-import type { Clock, Timer } from "../../platform/clock.ts";
-import type { Logger } from "../../platform/logger.ts";
-import { AlarmRequest, AlarmRequest_AlarmAction as AlarmAction } from "../../wire/gen/etcdserverpb/rpc.ts";
-import { EtcdError } from "../../wire/errors.ts";
-import type { Standing } from "../contract/member.ts";
-import { DifferentDataError } from "../contract/start-error.ts";
+import { memberVerdict } from "../../../base/corruption-verdicts.ts";
+import { AlarmType } from "../../../alarm/alarm-store.ts";
+import { CorruptionError } from "../../../base/corruption.ts";
+import { formatDuration } from "../../../base/duration.ts";
+import { PRESENT } from "../../../hashes/collector.ts";
+import type { Comparison } from "../../../hashes/comparison.ts";
+import { isDeclined } from "../../../hashes/declined.ts";
+import type { PeerTarget } from "../../../hashes/peer-target.ts";
+import { type ClusterMember, formatId } from "../../../membership/member.ts";
+import type { Membership } from "../../../membership/membership.ts";
+import type { KeyValueHash } from "../../../mvcc/hash.ts";
+import type { Store } from "../../../mvcc/store.ts";
+import type { RevisionHash } from "../../../peer/handlers.ts";
+import type { Clock, Timer } from "../../../platform/clock.ts";
+import type { Logger } from "../../../platform/logger.ts";
+import { AlarmRequest, AlarmRequest_AlarmAction as AlarmAction } from "../../../wire/gen/etcdserverpb/rpc.ts";
+import { EtcdError } from "../../../wire/errors.ts";
+import type { Standing } from "../../contract/member.ts";
+import { DifferentDataError } from "../../contract/start-error.ts";
 import { hashKv, type LocalHash, type PeerHash, type PeerHashes } from "./peer-hashes.ts";
 
 export interface CorruptionCheckParts {

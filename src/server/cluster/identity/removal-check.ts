@@ -8,11 +8,11 @@
  *     this member is starting, and the peer lists none of its peers  exit: a forced cluster has no quorum while it adds a voter
  *     otherwise                                                      isolate the peer, and check again
  */
-import { formatId } from "../../membership/member.ts";
-import { RateLimitedLogger } from "../../peer/rate-limited-logger.ts";
-import type { MemberContext } from "../consensus/member-context.ts";
-import { FencedError } from "../contract/start-error.ts";
-import { knownPeers } from "./initial-members.ts";
+import { formatId } from "../../../membership/member.ts";
+import { RateLimitedLogger } from "../../../peer/rate-limited-logger.ts";
+import type { MemberContext } from "../../consensus/member-context.ts";
+import { FencedError } from "../../contract/start-error.ts";
+import { knownPeers } from "../initial-members.ts";
 import type { LogHistory } from "./log-history.ts";
 import type { PeerReport, PeerReports } from "./peer-reports.ts";
 
@@ -59,7 +59,7 @@ export class RemovalCheck {
     if (report?.members.some(({ id }) => id === base.bootstrapped.memberId) !== true) return report;
     if (this.#logLimiter.shouldLog(formatId(peerId))) {
       base.log
-        .withCaller("server/cluster/removal-check.ts")
+        .withCaller("server/cluster/identity/removal-check.ts")
         .warn("ignored a report of removal, because the peer lists this member", {
           "remote-peer-id": formatId(peerId),
           "remote-peer-url": report.url,

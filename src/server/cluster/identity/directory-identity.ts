@@ -5,14 +5,14 @@
  * Only a directory that has not taken part in a cluster gets an ID and a digest. A peer without an ID is recorded with ID 0.
  */
 import { createHash } from "node:crypto";
-import { runToCompletion, WorkMeter } from "../../base/steps.ts";
-import { readLeaseRows } from "../../lease/lease-rows.ts";
-import type { IdentityReport } from "../../peer/history-handler.ts";
-import { type BackendReader, buckets } from "../../storage/backend/bucket.ts";
-import { scanBucket } from "../../storage/backend/scan-bucket.ts";
-import { markers } from "../../storage/member/file-kinds.ts";
-import { MemberFiles } from "../../storage/member/member-files.ts";
-import type { MemberContext } from "../consensus/member-context.ts";
+import { runToCompletion, WorkMeter } from "../../../base/steps.ts";
+import { readLeaseRows } from "../../../lease/lease-rows.ts";
+import type { IdentityReport } from "../../../peer/history-handler.ts";
+import { type BackendReader, buckets } from "../../../storage/backend/bucket.ts";
+import { scanBucket } from "../../../storage/backend/scan-bucket.ts";
+import { markers } from "../../../storage/member/file-kinds.ts";
+import { MemberFiles } from "../../../storage/member/member-files.ts";
+import type { MemberContext } from "../../consensus/member-context.ts";
 
 const NO_ID = 0n;
 

@@ -4,14 +4,14 @@
  */
 import { setImmediate } from "node:timers/promises";
 import { expect, test } from "vitest";
-import { runToCompletion } from "../../base/steps.ts";
-import { ManualClock } from "../../../test/support/manual-clock.ts";
-import { MemoryBackend } from "../../../test/support/memory-backend.ts";
-import { AlarmType } from "../../alarm/alarm-store.ts";
-import type { ClusterMember } from "../../membership/member.ts";
-import { Store } from "../../mvcc/store.ts";
-import type { LogFields, Logger, LogLevel } from "../../platform/logger.ts";
-import { AlarmRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
+import { runToCompletion } from "../../../base/steps.ts";
+import { ManualClock } from "../../../../test/support/manual-clock.ts";
+import { MemoryBackend } from "../../../../test/support/memory-backend.ts";
+import { AlarmType } from "../../../alarm/alarm-store.ts";
+import type { ClusterMember } from "../../../membership/member.ts";
+import { Store } from "../../../mvcc/store.ts";
+import type { LogFields, Logger, LogLevel } from "../../../platform/logger.ts";
+import { AlarmRequest } from "../../../wire/gen/etcdserverpb/rpc.ts";
 import { CorruptionCheck } from "./corruption-check.ts";
 import { hashKv, PeerHashes } from "./peer-hashes.ts";
 

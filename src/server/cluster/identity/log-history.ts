@@ -2,14 +2,14 @@
  * What the local Raft log proves about this member's history. Committed entries never change, so two members that have
  * committed different entries at one index belong to different histories, whatever their lag.
  */
-import { updateCrc32c } from "../../base/crc32c.ts";
-import type { EntryChecksum, HistoryReport } from "../../peer/history-handler.ts";
-import type { MemoryStorage } from "../../raft/memory-storage.ts";
-import { type Entry, EntryType, type Message, MessageType } from "../../wire/raft/types.ts";
-import { decodeEntryRequest, shortEntryBytesMax } from "../apply/entry-request.ts";
-import type { Applied } from "../consensus/applied.ts";
-import type { ApplyAhead } from "../consensus/apply-ahead.ts";
-import type { Bootstrapped } from "../contract/bootstrapped.ts";
+import { updateCrc32c } from "../../../base/crc32c.ts";
+import type { EntryChecksum, HistoryReport } from "../../../peer/history-handler.ts";
+import type { MemoryStorage } from "../../../raft/memory-storage.ts";
+import { type Entry, EntryType, type Message, MessageType } from "../../../wire/raft/types.ts";
+import { decodeEntryRequest, shortEntryBytesMax } from "../../apply/entry-request.ts";
+import type { Applied } from "../../consensus/applied.ts";
+import type { ApplyAhead } from "../../consensus/apply-ahead.ts";
+import type { Bootstrapped } from "../../contract/bootstrapped.ts";
 
 /** The term of a bootstrapped or restored log. Every leader has a higher term. */
 export const BOOTSTRAP_TERM = 1;

@@ -6,10 +6,10 @@
  *         ▲                                        ├─► isolated: messages are dropped
  *         └──────── the peer does not respond ─────┘
  */
-import { backoffMs } from "../../base/backoff.ts";
-import { streamQueueBytesMax, streamQueueMax } from "../../peer/limits.ts";
-import type { Clock } from "../../platform/clock.ts";
-import { type Message, MessageType } from "../../wire/raft/types.ts";
+import { backoffMs } from "../../../base/backoff.ts";
+import { streamQueueBytesMax, streamQueueMax } from "../../../peer/limits.ts";
+import type { Clock } from "../../../platform/clock.ts";
+import { type Message, MessageType } from "../../../wire/raft/types.ts";
 
 /** Limits of one peer's queue. Raft retransmits what exceeds them. Proposals have the limits of a stream instead. */
 const QUEUED_MESSAGES_MAX = 256;

@@ -2,9 +2,9 @@
  * Records the directory ID of an admitted peer, as soon as the Raft logs prove that the peer has started in this history. Until
  * its publication a peer may still be restored again, so its directory is not final.
  */
-import { backoffMs } from "../../base/backoff.ts";
-import { formatId, isPublished } from "../../membership/member.ts";
-import type { MemberContext } from "../consensus/member-context.ts";
+import { backoffMs } from "../../../base/backoff.ts";
+import { formatId, isPublished } from "../../../membership/member.ts";
+import type { MemberContext } from "../../consensus/member-context.ts";
 import type { DirectoryIdentity } from "./directory-identity.ts";
 import type { LogHistory } from "./log-history.ts";
 import type { PeerReport } from "./peer-reports.ts";
