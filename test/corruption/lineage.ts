@@ -10,7 +10,7 @@ export interface ModelMember {
   isWrong: boolean;
   /** The sender of the snapshot that it holds. */
   source: string | undefined;
-  /** It holds a wrong copy, and nothing in the cluster may show that. See the limits in docs/reference/comparison.md. */
+  /** It holds a wrong copy, and nothing in the cluster may show that. See the limits in docs/reference/repair.md. */
   isUndetectable: boolean;
   /** A wrong snapshot has replaced its intact rows, which remain a witness. */
   isContradicted?: boolean;

@@ -1,4 +1,4 @@
-/** Runs the event of a cell, and checks the guarantees of docs/reference/comparison.md. */
+/** Runs the event of a cell, and checks the guarantees of docs/reference/repair.md. */
 import { expect } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { CellCluster, contentsOf, rightValue, wrongValue } from "./cell-cluster.ts";

@@ -11,7 +11,7 @@ const parse = (text: string): Limits => parseLimits("f", text);
 const one = (fields: string): string => `quotas:\n  - { ${fields} }\n`;
 
 test("the manual's example sets the limits that it describes", () => {
-  const page = readFileSync(new URL("../../../docs/operations/prefix-quotas.md", import.meta.url), "utf8");
+  const page = readFileSync(new URL("../../../docs/operations/capacity.md", import.meta.url), "utf8");
   expect(parse(/```yaml\n([^`]+)/.exec(page)![1]).quotas).toMatchObject([
     { name: "1", isEnforced: true, limits: { liveBytes: 200 << 20, keys: 50_000, historyBytes: 400 << 20 } },
     { name: "2", isEnforced: false, isPerChild: false, limits: { keys: Infinity } },
