@@ -1,10 +1,10 @@
-/** docs/security.md names a test for every attack. This checks that those tests exist, so the tables cannot go stale. */
+/** attacks.md names a test for every attack. This checks that those tests exist, so the tables cannot go stale. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 
 const root = join(import.meta.dirname, "..", "..");
-const text = readFileSync(join(root, "docs", "security.md"), "utf8");
+const text = readFileSync(join(import.meta.dirname, "attacks.md"), "utf8");
 
 /** The table rows under a heading, without the header row. */
 function rowsBelow(heading: string): string[] {
@@ -33,3 +33,11 @@ test.each(["Published advisories of etcd", "What was tried"])(
     for (const row of rows) expect(row).toMatch(/\.test\.ts › |\| not to be attacked \|$/);
   },
 );
+
+test("every advisory that the manual names has a row", () => {
+  const manual = readFileSync(join(root, "docs", "security.md"), "utf8");
+  const identifiers = manual.match(/\b(?:CVE|GHSA|TOB)(?:-\w+)+/g) ?? [];
+  const listed = rowsBelow("Published advisories of etcd").map((row) => row.split("|")[1]);
+  expect(identifiers.length).toBeGreaterThan(0);
+  for (const identifier of identifiers) expect(listed.join()).toContain(identifier);
+});
