@@ -5,7 +5,8 @@ import { GrpcServer } from "../../grpc/server.ts";
 import { Code } from "../../wire/errors.ts";
 import { PutResponse, RangeResponse, WatchRequest, WatchResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { ManualClock } from "../../../test/support/manual-clock.ts";
-import { GatewayExchange, type GatewayOutput } from "./exchange.ts";
+import { GatewayExchange } from "./exchange.ts";
+import type { GatewayOutput } from "./responder.ts";
 
 class RecordingOutput implements GatewayOutput {
   status = 0;

@@ -2,7 +2,8 @@
 import { assert } from "../../base/assert.ts";
 import type { Address } from "../../platform/address.ts";
 import type { Handler, HandlerRequest, HandlerResponse } from "../handler.ts";
-import { GatewayExchange, type GatewayContext, type GatewayOutput } from "./exchange.ts";
+import { GatewayExchange, type GatewayContext } from "./exchange.ts";
+import type { GatewayOutput } from "./responder.ts";
 
 /** Queued bytes above which a client counts as slow and backpressure applies. */
 const bufferedBytesMax = 64 * 1024;

@@ -4,7 +4,7 @@
  */
 import type { Duplex } from "node:stream";
 import { assert } from "../../base/assert.ts";
-import type { GatewayOutput } from "./exchange.ts";
+import type { GatewayOutput } from "./responder.ts";
 import { CloseCode, encodeClose, encodeFrame, encodeFrameHeader, Opcode } from "./websocket-frames.ts";
 
 /** While this many bytes are buffered for the client, only its latest ping gets a pong (RFC 6455 section 5.5.3). */
