@@ -1,17 +1,19 @@
-// Writes src/wire/gen from src/wire/proto: `npm run generate`, or `node scripts/generate.mjs <folder>` to write elsewhere.
+// Writes src/wire/gen from src/wire/proto: `npm run generate`, or `node scripts/generate.mjs <root>` to write below another root.
 // buf compiles the .proto files and runs ts-proto; both come with the development dependencies and need no network.
-// It also writes schema.ts, which lists the fields of all requests and responses for the JSON gateway.
+// It also writes schema.ts, which lists the fields of all requests and responses for the JSON gateway, and the
+// descriptors with which tests convert messages to JSON.
 import { execFileSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { root } from "./setup.mjs";
 
-const target = resolve(process.argv[2] ?? join(root, "src/wire/gen"));
+const output = resolve(process.argv[2] ?? root);
+const target = join(output, "src/wire/gen");
 const options = [
   "forceLong=bigint", // keeps all 64 bits
-  "snakeToCamel=keys", // camelCase in TypeScript,
-  "protoJsonFormat=false", // the names of the .proto files in JSON, as etcd prints it
+  "snakeToCamel=keys",
+  "outputJsonMethods=false",
   "importSuffix=.ts",
   "esModuleInterop=true",
   "outputServices=none", // the servers and clients have their own tables of methods
@@ -44,6 +46,9 @@ try {
   const image = join(work, "image.json");
   runBuf("build", input, "-o", image);
   writeFileSync(join(target, "schema.ts"), schemaModule(JSON.parse(readFileSync(image, "utf8"))));
+  const descriptors = join(output, "test/fixtures/descriptors.json");
+  mkdirSync(dirname(descriptors), { recursive: true });
+  runBuf("build", input, "--as-file-descriptor-set", "--exclude-source-info", "-o", descriptors);
 } finally {
   rmSync(work, { recursive: true, force: true });
 }

@@ -15,6 +15,7 @@ import { EtcdError } from "../src/wire/errors.ts";
 import { Permission } from "../src/wire/gen/authpb/auth.ts";
 import { fixtureText, removeDirectory, temporaryDirectory, unpackFixture } from "./support/fixture.ts";
 import { base64, dumpSha256, hashKv, historySha256, startReadyMember, testPlatform } from "./support/member.ts";
+import { protoToJson } from "./support/proto-json.ts";
 
 interface Failure {
   readonly code?: number;
@@ -179,7 +180,9 @@ async function observeAuth({ auth, passwords }: Member, expected: AuthState): Pr
       perm:
         name === "root"
           ? []
-          : runToCompletion(auth.permissionsOf(name)).map((permission) => Permission.toJSON(permission) as object),
+          : runToCompletion(auth.permissionsOf(name)).map(
+              (permission) => protoToJson("authpb.Permission", Permission.encode(permission).finish()) as object,
+            ),
     })),
   };
   return expected.logins === undefined ? state : { ...state, logins: logins as NonNullable<AuthState["logins"]> };

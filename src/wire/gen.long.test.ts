@@ -5,8 +5,8 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 
-const committed = fileURLToPath(new URL("gen", import.meta.url));
-const generator = fileURLToPath(new URL("../../scripts/generate.mjs", import.meta.url));
+const root = fileURLToPath(new URL("../..", import.meta.url));
+const generator = join(root, "scripts/generate.mjs");
 
 function filesOf(folder: string): Map<string, string> {
   const names = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((name) => name.endsWith(".ts"));
@@ -21,7 +21,9 @@ test("the committed codecs match the output of the generator", (context) => {
       context.skip(`buf or ts-proto cannot run here: ${run.stderr.slice(0, 300)}`);
     }
     expect(run.stderr).toBe("");
-    expect(filesOf(fresh)).toEqual(filesOf(committed));
+    expect(filesOf(join(fresh, "src/wire/gen"))).toEqual(filesOf(join(root, "src/wire/gen")));
+    const descriptors = "test/fixtures/descriptors.json";
+    expect(readFileSync(join(fresh, descriptors))).toEqual(readFileSync(join(root, descriptors)));
   } finally {
     rmSync(fresh, { recursive: true, force: true });
   }

@@ -123,16 +123,6 @@ const differences: readonly Difference[] = [
     steps: { "auth-setup": [41] },
     change: (step) => withFields(step, { perm: [{ permType: "READWRITE", range_end: "AA==" }] }),
   },
-  {
-    why: "a permission type without a name prints as UNRECOGNIZED in the generated JSON; on the wire it is the number",
-    method: "/etcdserverpb.Auth/RoleGet",
-    steps: { "auth-setup": [39, 48] },
-    change: (step) => {
-      const permissions = fieldsOf(step)["perm"] as readonly Fields[];
-      const perm = permissions.map((one) => (one["permType"] === 7 ? { ...one, permType: "UNRECOGNIZED" } : one));
-      return withFields(step, { perm });
-    },
-  },
 ];
 
 /** The Status response for a user without permissions. */

@@ -7,6 +7,7 @@ import { AlarmMember, WatchRequest } from "../../src/wire/gen/etcdserverpb/rpc.t
 import { Event_EventType, type KeyValue } from "../../src/wire/gen/mvccpb/kv.ts";
 import { base64, dumpLine, sha256 } from "../support/member.ts";
 import { defaultTimeoutMs } from "../support/process.ts";
+import { protoToJson } from "../support/proto-json.ts";
 
 /** The recorded fields that select what to read and how to start the member. */
 export interface Shows {
@@ -50,7 +51,7 @@ export async function readServedState(client: Client, recorded: Shows): Promise<
       clientURLs,
       isLearner,
     })),
-    alarms: alarms.map((alarm) => AlarmMember.toJSON(alarm)),
+    alarms: alarms.map((alarm) => protoToJson("etcdserverpb.AlarmMember", AlarmMember.encode(alarm).finish())),
     auth: await readAuth(client),
   };
 }
@@ -68,8 +69,9 @@ async function readHistory(client: Client, from: number, to: number): Promise<ob
   // Revision 1 has no events.
   if (to >= Math.max(from, 2)) {
     const watch = await client.open(methods.watch, options);
-    const create = { key: "AA==", range_end: "AA==", start_revision: from, prev_kv: true };
-    await watch.send(WatchRequest.fromJSON({ create_request: create }));
+    await watch.send(
+      WatchRequest.create({ createRequest: { ...everyKey, startRevision: BigInt(from), prevKv: true } }),
+    );
     for await (const { events, canceled } of watch) {
       for (const { type, kv, prevKv } of events) {
         const name = type === Event_EventType.PUT ? "PUT" : "DELETE";
@@ -100,7 +102,10 @@ async function readAuth(client: Client): Promise<object> {
   });
   const roles = (await client.call(methods.roleList, {}, options)).roles.map(async (name) => {
     const { perm } = await client.call(methods.roleGet, { role: name }, options);
-    return { name, perm: perm.map((permission) => Permission.toJSON(permission)) };
+    return {
+      name,
+      perm: perm.map((permission) => protoToJson("authpb.Permission", Permission.encode(permission).finish())),
+    };
   });
   return { enabled, revision: String(authRevision), users: await Promise.all(users), roles: await Promise.all(roles) };
 }

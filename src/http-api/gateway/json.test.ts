@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { protoToJson } from "../../../test/support/proto-json.ts";
 import { runToCompletion, WorkMeter } from "../../base/steps.ts";
 import { RangeResponse, TxnRequest, WatchRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { jsonToMessage } from "./json-decode.ts";
@@ -182,13 +183,13 @@ const rangeResponse = fc.record({
   count: int64,
 });
 
-test("responses convert to the same JSON as with the generated codec, and back to the same bytes", () => {
+test("responses convert to the same JSON as with protobuf-es, and back to the same bytes", () => {
   const type = messageType("etcdserverpb.RangeResponse");
   fc.assert(
     fc.property(rangeResponse, (response) => {
       const encoded = RangeResponse.encode(response).finish();
       const text = messageToJsonText(type, encoded);
-      expect(JSON.parse(text)).toEqual(JSON.parse(JSON.stringify(RangeResponse.toJSON(response))));
+      expect(JSON.parse(text)).toEqual(protoToJson(type.name, encoded));
       expect(Buffer.from(decode(type.name, text))).toEqual(Buffer.from(encoded));
     }),
   );

@@ -41,38 +41,6 @@ export namespace Permission_Type {
   export type UNRECOGNIZED = typeof Permission_Type.UNRECOGNIZED;
 }
 
-export function permission_TypeFromJSON(object: any): Permission_Type {
-  switch (object) {
-    case 0:
-    case "READ":
-      return Permission_Type.READ;
-    case 1:
-    case "WRITE":
-      return Permission_Type.WRITE;
-    case 2:
-    case "READWRITE":
-      return Permission_Type.READWRITE;
-    case -1:
-    case "UNRECOGNIZED":
-    default:
-      return Permission_Type.UNRECOGNIZED;
-  }
-}
-
-export function permission_TypeToJSON(object: Permission_Type): string {
-  switch (object) {
-    case Permission_Type.READ:
-      return "READ";
-    case Permission_Type.WRITE:
-      return "WRITE";
-    case Permission_Type.READWRITE:
-      return "READWRITE";
-    case Permission_Type.UNRECOGNIZED:
-    default:
-      return "UNRECOGNIZED";
-  }
-}
-
 export interface Role {
   name: Uint8Array;
   /** Sorted by key. */
@@ -122,18 +90,6 @@ export const UserAddOptions: MessageFns<UserAddOptions> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): UserAddOptions {
-    return { noPassword: isSet(object.no_password) ? globalThis.Boolean(object.no_password) : false };
-  },
-
-  toJSON(message: UserAddOptions): unknown {
-    const obj: any = {};
-    if (message.noPassword !== false) {
-      obj.no_password = message.noPassword;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<UserAddOptions>, I>>(base?: I): UserAddOptions {
@@ -224,32 +180,6 @@ export const User: MessageFns<User> = {
     }
   },
 
-  fromJSON(object: any): User {
-    return {
-      name: isSet(object.name) ? bytesFromBase64(object.name) : new Uint8Array(0),
-      password: isSet(object.password) ? bytesFromBase64(object.password) : new Uint8Array(0),
-      roles: globalThis.Array.isArray(object?.roles) ? object.roles.map((e: any) => globalThis.String(e)) : [],
-      options: isSet(object.options) ? UserAddOptions.fromJSON(object.options) : undefined,
-    };
-  },
-
-  toJSON(message: User): unknown {
-    const obj: any = {};
-    if (message.name.length !== 0) {
-      obj.name = base64FromBytes(message.name);
-    }
-    if (message.password.length !== 0) {
-      obj.password = base64FromBytes(message.password);
-    }
-    if (message.roles?.length) {
-      obj.roles = message.roles;
-    }
-    if (message.options !== undefined) {
-      obj.options = UserAddOptions.toJSON(message.options);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<User>, I>>(base?: I): User {
     return User.fromPartial(base ?? ({} as any));
   },
@@ -332,28 +262,6 @@ export const Permission: MessageFns<Permission> = {
     }
   },
 
-  fromJSON(object: any): Permission {
-    return {
-      permType: isSet(object.permType) ? permission_TypeFromJSON(object.permType) : 0,
-      key: isSet(object.key) ? bytesFromBase64(object.key) : new Uint8Array(0),
-      rangeEnd: isSet(object.range_end) ? bytesFromBase64(object.range_end) : new Uint8Array(0),
-    };
-  },
-
-  toJSON(message: Permission): unknown {
-    const obj: any = {};
-    if (message.permType !== 0) {
-      obj.permType = permission_TypeToJSON(message.permType);
-    }
-    if (message.key.length !== 0) {
-      obj.key = base64FromBytes(message.key);
-    }
-    if (message.rangeEnd.length !== 0) {
-      obj.range_end = base64FromBytes(message.rangeEnd);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<Permission>, I>>(base?: I): Permission {
     return Permission.fromPartial(base ?? ({} as any));
   },
@@ -422,26 +330,6 @@ export const Role: MessageFns<Role> = {
     }
   },
 
-  fromJSON(object: any): Role {
-    return {
-      name: isSet(object.name) ? bytesFromBase64(object.name) : new Uint8Array(0),
-      keyPermission: globalThis.Array.isArray(object?.keyPermission)
-        ? object.keyPermission.map((e: any) => Permission.fromJSON(e))
-        : [],
-    };
-  },
-
-  toJSON(message: Role): unknown {
-    const obj: any = {};
-    if (message.name.length !== 0) {
-      obj.name = base64FromBytes(message.name);
-    }
-    if (message.keyPermission?.length) {
-      obj.keyPermission = message.keyPermission.map((e) => Permission.toJSON(e));
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<Role>, I>>(base?: I): Role {
     return Role.fromPartial(base ?? ({} as any));
   },
@@ -452,31 +340,6 @@ export const Role: MessageFns<Role> = {
     return message;
   },
 };
-
-function bytesFromBase64(b64: string): Uint8Array {
-  if ((globalThis as any).Buffer) {
-    return Uint8Array.from((globalThis as any).Buffer.from(b64, "base64"));
-  } else {
-    const bin = globalThis.atob(b64);
-    const arr = new Uint8Array(bin.length);
-    for (let i = 0; i < bin.length; ++i) {
-      arr[i] = bin.charCodeAt(i);
-    }
-    return arr;
-  }
-}
-
-function base64FromBytes(arr: Uint8Array): string {
-  if ((globalThis as any).Buffer) {
-    return (globalThis as any).Buffer.from(arr).toString("base64");
-  } else {
-    const bin: string[] = [];
-    arr.forEach((byte) => {
-      bin.push(globalThis.String.fromCharCode(byte));
-    });
-    return globalThis.btoa(bin.join(""));
-  }
-}
 
 type Builtin = Date | Function | Uint8Array | string | number | boolean | bigint | undefined;
 
@@ -490,15 +353,9 @@ type KeysOfUnion<T> = T extends T ? keyof T : never;
 export type Exact<P, I extends P> = P extends Builtin ? P
   : P & { [K in keyof P]: Exact<P[K], I[K]> } & { [K in Exclude<keyof I, KeysOfUnion<P>>]: never };
 
-function isSet(value: any): boolean {
-  return value !== null && value !== undefined;
-}
-
 export interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  fromJSON(object: any): T;
-  toJSON(message: T): unknown;
   create<I extends Exact<DeepPartial<T>, I>>(base?: I): T;
   fromPartial<I extends Exact<DeepPartial<T>, I>>(object: I): T;
 }

@@ -292,84 +292,6 @@ export const Request: MessageFns<Request> = {
     }
   },
 
-  fromJSON(object: any): Request {
-    return {
-      ID: isSet(object.ID) ? BigInt(object.ID) : 0n,
-      Method: isSet(object.Method) ? globalThis.String(object.Method) : "",
-      Path: isSet(object.Path) ? globalThis.String(object.Path) : "",
-      Val: isSet(object.Val) ? globalThis.String(object.Val) : "",
-      Dir: isSet(object.Dir) ? globalThis.Boolean(object.Dir) : false,
-      PrevValue: isSet(object.PrevValue) ? globalThis.String(object.PrevValue) : "",
-      PrevIndex: isSet(object.PrevIndex) ? BigInt(object.PrevIndex) : 0n,
-      PrevExist: isSet(object.PrevExist) ? globalThis.Boolean(object.PrevExist) : false,
-      Expiration: isSet(object.Expiration) ? BigInt(object.Expiration) : 0n,
-      Wait: isSet(object.Wait) ? globalThis.Boolean(object.Wait) : false,
-      Since: isSet(object.Since) ? BigInt(object.Since) : 0n,
-      Recursive: isSet(object.Recursive) ? globalThis.Boolean(object.Recursive) : false,
-      Sorted: isSet(object.Sorted) ? globalThis.Boolean(object.Sorted) : false,
-      Quorum: isSet(object.Quorum) ? globalThis.Boolean(object.Quorum) : false,
-      Time: isSet(object.Time) ? BigInt(object.Time) : 0n,
-      Stream: isSet(object.Stream) ? globalThis.Boolean(object.Stream) : false,
-      Refresh: isSet(object.Refresh) ? globalThis.Boolean(object.Refresh) : false,
-    };
-  },
-
-  toJSON(message: Request): unknown {
-    const obj: any = {};
-    if (message.ID !== 0n) {
-      obj.ID = message.ID.toString();
-    }
-    if (message.Method !== "") {
-      obj.Method = message.Method;
-    }
-    if (message.Path !== "") {
-      obj.Path = message.Path;
-    }
-    if (message.Val !== "") {
-      obj.Val = message.Val;
-    }
-    if (message.Dir !== false) {
-      obj.Dir = message.Dir;
-    }
-    if (message.PrevValue !== "") {
-      obj.PrevValue = message.PrevValue;
-    }
-    if (message.PrevIndex !== 0n) {
-      obj.PrevIndex = message.PrevIndex.toString();
-    }
-    if (message.PrevExist !== undefined && message.PrevExist !== false) {
-      obj.PrevExist = message.PrevExist;
-    }
-    if (message.Expiration !== 0n) {
-      obj.Expiration = message.Expiration.toString();
-    }
-    if (message.Wait !== false) {
-      obj.Wait = message.Wait;
-    }
-    if (message.Since !== 0n) {
-      obj.Since = message.Since.toString();
-    }
-    if (message.Recursive !== false) {
-      obj.Recursive = message.Recursive;
-    }
-    if (message.Sorted !== false) {
-      obj.Sorted = message.Sorted;
-    }
-    if (message.Quorum !== false) {
-      obj.Quorum = message.Quorum;
-    }
-    if (message.Time !== 0n) {
-      obj.Time = message.Time.toString();
-    }
-    if (message.Stream !== false) {
-      obj.Stream = message.Stream;
-    }
-    if (message.Refresh !== undefined && message.Refresh !== false) {
-      obj.Refresh = message.Refresh;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<Request>, I>>(base?: I): Request {
     return Request.fromPartial(base ?? ({} as any));
   },
@@ -460,24 +382,6 @@ export const Metadata: MessageFns<Metadata> = {
     }
   },
 
-  fromJSON(object: any): Metadata {
-    return {
-      NodeID: isSet(object.NodeID) ? BigInt(object.NodeID) : 0n,
-      ClusterID: isSet(object.ClusterID) ? BigInt(object.ClusterID) : 0n,
-    };
-  },
-
-  toJSON(message: Metadata): unknown {
-    const obj: any = {};
-    if (message.NodeID !== 0n) {
-      obj.NodeID = message.NodeID.toString();
-    }
-    if (message.ClusterID !== 0n) {
-      obj.ClusterID = message.ClusterID.toString();
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<Metadata>, I>>(base?: I): Metadata {
     return Metadata.fromPartial(base ?? ({} as any));
   },
@@ -501,15 +405,9 @@ type KeysOfUnion<T> = T extends T ? keyof T : never;
 export type Exact<P, I extends P> = P extends Builtin ? P
   : P & { [K in keyof P]: Exact<P[K], I[K]> } & { [K in Exclude<keyof I, KeysOfUnion<P>>]: never };
 
-function isSet(value: any): boolean {
-  return value !== null && value !== undefined;
-}
-
 export interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  fromJSON(object: any): T;
-  toJSON(message: T): unknown;
   create<I extends Exact<DeepPartial<T>, I>>(base?: I): T;
   fromPartial<I extends Exact<DeepPartial<T>, I>>(object: I): T;
 }

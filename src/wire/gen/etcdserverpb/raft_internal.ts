@@ -175,28 +175,6 @@ export const RequestHeader: MessageFns<RequestHeader> = {
     }
   },
 
-  fromJSON(object: any): RequestHeader {
-    return {
-      ID: isSet(object.ID) ? BigInt(object.ID) : 0n,
-      username: isSet(object.username) ? globalThis.String(object.username) : "",
-      authRevision: isSet(object.auth_revision) ? BigInt(object.auth_revision) : 0n,
-    };
-  },
-
-  toJSON(message: RequestHeader): unknown {
-    const obj: any = {};
-    if (message.ID !== 0n) {
-      obj.ID = message.ID.toString();
-    }
-    if (message.username !== "") {
-      obj.username = message.username;
-    }
-    if (message.authRevision !== 0n) {
-      obj.auth_revision = message.authRevision.toString();
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<RequestHeader>, I>>(base?: I): RequestHeader {
     return RequestHeader.fromPartial(base ?? ({} as any));
   },
@@ -645,172 +623,6 @@ export const InternalRaftRequest: MessageFns<InternalRaftRequest> = {
     }
   },
 
-  fromJSON(object: any): InternalRaftRequest {
-    return {
-      ID: isSet(object.ID) ? BigInt(object.ID) : 0n,
-      v2: isSet(object.v2) ? Request.fromJSON(object.v2) : undefined,
-      range: isSet(object.range) ? RangeRequest.fromJSON(object.range) : undefined,
-      put: isSet(object.put) ? PutRequest.fromJSON(object.put) : undefined,
-      deleteRange: isSet(object.delete_range) ? DeleteRangeRequest.fromJSON(object.delete_range) : undefined,
-      txn: isSet(object.txn) ? TxnRequest.fromJSON(object.txn) : undefined,
-      compaction: isSet(object.compaction) ? CompactionRequest.fromJSON(object.compaction) : undefined,
-      leaseGrant: isSet(object.lease_grant) ? LeaseGrantRequest.fromJSON(object.lease_grant) : undefined,
-      leaseRevoke: isSet(object.lease_revoke) ? LeaseRevokeRequest.fromJSON(object.lease_revoke) : undefined,
-      alarm: isSet(object.alarm) ? AlarmRequest.fromJSON(object.alarm) : undefined,
-      leaseCheckpoint: isSet(object.lease_checkpoint)
-        ? LeaseCheckpointRequest.fromJSON(object.lease_checkpoint)
-        : undefined,
-      header: isSet(object.header) ? RequestHeader.fromJSON(object.header) : undefined,
-      authEnable: isSet(object.auth_enable) ? AuthEnableRequest.fromJSON(object.auth_enable) : undefined,
-      authDisable: isSet(object.auth_disable) ? AuthDisableRequest.fromJSON(object.auth_disable) : undefined,
-      authenticate: isSet(object.authenticate) ? InternalAuthenticateRequest.fromJSON(object.authenticate) : undefined,
-      authStatus: isSet(object.auth_status) ? AuthStatusRequest.fromJSON(object.auth_status) : undefined,
-      authUserAdd: isSet(object.auth_user_add) ? AuthUserAddRequest.fromJSON(object.auth_user_add) : undefined,
-      authUserDelete: isSet(object.auth_user_delete)
-        ? AuthUserDeleteRequest.fromJSON(object.auth_user_delete)
-        : undefined,
-      authUserGet: isSet(object.auth_user_get) ? AuthUserGetRequest.fromJSON(object.auth_user_get) : undefined,
-      authUserChangePassword: isSet(object.auth_user_change_password)
-        ? AuthUserChangePasswordRequest.fromJSON(object.auth_user_change_password)
-        : undefined,
-      authUserGrantRole: isSet(object.auth_user_grant_role)
-        ? AuthUserGrantRoleRequest.fromJSON(object.auth_user_grant_role)
-        : undefined,
-      authUserRevokeRole: isSet(object.auth_user_revoke_role)
-        ? AuthUserRevokeRoleRequest.fromJSON(object.auth_user_revoke_role)
-        : undefined,
-      authUserList: isSet(object.auth_user_list) ? AuthUserListRequest.fromJSON(object.auth_user_list) : undefined,
-      authRoleList: isSet(object.auth_role_list) ? AuthRoleListRequest.fromJSON(object.auth_role_list) : undefined,
-      authRoleAdd: isSet(object.auth_role_add) ? AuthRoleAddRequest.fromJSON(object.auth_role_add) : undefined,
-      authRoleDelete: isSet(object.auth_role_delete)
-        ? AuthRoleDeleteRequest.fromJSON(object.auth_role_delete)
-        : undefined,
-      authRoleGet: isSet(object.auth_role_get) ? AuthRoleGetRequest.fromJSON(object.auth_role_get) : undefined,
-      authRoleGrantPermission: isSet(object.auth_role_grant_permission)
-        ? AuthRoleGrantPermissionRequest.fromJSON(object.auth_role_grant_permission)
-        : undefined,
-      authRoleRevokePermission: isSet(object.auth_role_revoke_permission)
-        ? AuthRoleRevokePermissionRequest.fromJSON(object.auth_role_revoke_permission)
-        : undefined,
-      clusterVersionSet: isSet(object.cluster_version_set)
-        ? ClusterVersionSetRequest.fromJSON(object.cluster_version_set)
-        : undefined,
-      clusterMemberAttrSet: isSet(object.cluster_member_attr_set)
-        ? ClusterMemberAttrSetRequest.fromJSON(object.cluster_member_attr_set)
-        : undefined,
-      downgradeInfoSet: isSet(object.downgrade_info_set)
-        ? DowngradeInfoSetRequest.fromJSON(object.downgrade_info_set)
-        : undefined,
-      downgradeVersionTest: isSet(object.downgrade_version_test)
-        ? DowngradeVersionTestRequest.fromJSON(object.downgrade_version_test)
-        : undefined,
-    };
-  },
-
-  toJSON(message: InternalRaftRequest): unknown {
-    const obj: any = {};
-    if (message.ID !== 0n) {
-      obj.ID = message.ID.toString();
-    }
-    if (message.v2 !== undefined) {
-      obj.v2 = Request.toJSON(message.v2);
-    }
-    if (message.range !== undefined) {
-      obj.range = RangeRequest.toJSON(message.range);
-    }
-    if (message.put !== undefined) {
-      obj.put = PutRequest.toJSON(message.put);
-    }
-    if (message.deleteRange !== undefined) {
-      obj.delete_range = DeleteRangeRequest.toJSON(message.deleteRange);
-    }
-    if (message.txn !== undefined) {
-      obj.txn = TxnRequest.toJSON(message.txn);
-    }
-    if (message.compaction !== undefined) {
-      obj.compaction = CompactionRequest.toJSON(message.compaction);
-    }
-    if (message.leaseGrant !== undefined) {
-      obj.lease_grant = LeaseGrantRequest.toJSON(message.leaseGrant);
-    }
-    if (message.leaseRevoke !== undefined) {
-      obj.lease_revoke = LeaseRevokeRequest.toJSON(message.leaseRevoke);
-    }
-    if (message.alarm !== undefined) {
-      obj.alarm = AlarmRequest.toJSON(message.alarm);
-    }
-    if (message.leaseCheckpoint !== undefined) {
-      obj.lease_checkpoint = LeaseCheckpointRequest.toJSON(message.leaseCheckpoint);
-    }
-    if (message.header !== undefined) {
-      obj.header = RequestHeader.toJSON(message.header);
-    }
-    if (message.authEnable !== undefined) {
-      obj.auth_enable = AuthEnableRequest.toJSON(message.authEnable);
-    }
-    if (message.authDisable !== undefined) {
-      obj.auth_disable = AuthDisableRequest.toJSON(message.authDisable);
-    }
-    if (message.authenticate !== undefined) {
-      obj.authenticate = InternalAuthenticateRequest.toJSON(message.authenticate);
-    }
-    if (message.authStatus !== undefined) {
-      obj.auth_status = AuthStatusRequest.toJSON(message.authStatus);
-    }
-    if (message.authUserAdd !== undefined) {
-      obj.auth_user_add = AuthUserAddRequest.toJSON(message.authUserAdd);
-    }
-    if (message.authUserDelete !== undefined) {
-      obj.auth_user_delete = AuthUserDeleteRequest.toJSON(message.authUserDelete);
-    }
-    if (message.authUserGet !== undefined) {
-      obj.auth_user_get = AuthUserGetRequest.toJSON(message.authUserGet);
-    }
-    if (message.authUserChangePassword !== undefined) {
-      obj.auth_user_change_password = AuthUserChangePasswordRequest.toJSON(message.authUserChangePassword);
-    }
-    if (message.authUserGrantRole !== undefined) {
-      obj.auth_user_grant_role = AuthUserGrantRoleRequest.toJSON(message.authUserGrantRole);
-    }
-    if (message.authUserRevokeRole !== undefined) {
-      obj.auth_user_revoke_role = AuthUserRevokeRoleRequest.toJSON(message.authUserRevokeRole);
-    }
-    if (message.authUserList !== undefined) {
-      obj.auth_user_list = AuthUserListRequest.toJSON(message.authUserList);
-    }
-    if (message.authRoleList !== undefined) {
-      obj.auth_role_list = AuthRoleListRequest.toJSON(message.authRoleList);
-    }
-    if (message.authRoleAdd !== undefined) {
-      obj.auth_role_add = AuthRoleAddRequest.toJSON(message.authRoleAdd);
-    }
-    if (message.authRoleDelete !== undefined) {
-      obj.auth_role_delete = AuthRoleDeleteRequest.toJSON(message.authRoleDelete);
-    }
-    if (message.authRoleGet !== undefined) {
-      obj.auth_role_get = AuthRoleGetRequest.toJSON(message.authRoleGet);
-    }
-    if (message.authRoleGrantPermission !== undefined) {
-      obj.auth_role_grant_permission = AuthRoleGrantPermissionRequest.toJSON(message.authRoleGrantPermission);
-    }
-    if (message.authRoleRevokePermission !== undefined) {
-      obj.auth_role_revoke_permission = AuthRoleRevokePermissionRequest.toJSON(message.authRoleRevokePermission);
-    }
-    if (message.clusterVersionSet !== undefined) {
-      obj.cluster_version_set = ClusterVersionSetRequest.toJSON(message.clusterVersionSet);
-    }
-    if (message.clusterMemberAttrSet !== undefined) {
-      obj.cluster_member_attr_set = ClusterMemberAttrSetRequest.toJSON(message.clusterMemberAttrSet);
-    }
-    if (message.downgradeInfoSet !== undefined) {
-      obj.downgrade_info_set = DowngradeInfoSetRequest.toJSON(message.downgradeInfoSet);
-    }
-    if (message.downgradeVersionTest !== undefined) {
-      obj.downgrade_version_test = DowngradeVersionTestRequest.toJSON(message.downgradeVersionTest);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<InternalRaftRequest>, I>>(base?: I): InternalRaftRequest {
     return InternalRaftRequest.fromPartial(base ?? ({} as any));
   },
@@ -948,15 +760,6 @@ export const EmptyResponse: MessageFns<EmptyResponse> = {
     }
   },
 
-  fromJSON(_: any): EmptyResponse {
-    return {};
-  },
-
-  toJSON(_: EmptyResponse): unknown {
-    const obj: any = {};
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<EmptyResponse>, I>>(base?: I): EmptyResponse {
     return EmptyResponse.fromPartial(base ?? ({} as any));
   },
@@ -1033,28 +836,6 @@ export const InternalAuthenticateRequest: MessageFns<InternalAuthenticateRequest
     }
   },
 
-  fromJSON(object: any): InternalAuthenticateRequest {
-    return {
-      name: isSet(object.name) ? globalThis.String(object.name) : "",
-      password: isSet(object.password) ? globalThis.String(object.password) : "",
-      simpleToken: isSet(object.simple_token) ? globalThis.String(object.simple_token) : "",
-    };
-  },
-
-  toJSON(message: InternalAuthenticateRequest): unknown {
-    const obj: any = {};
-    if (message.name !== "") {
-      obj.name = message.name;
-    }
-    if (message.password !== "") {
-      obj.password = message.password;
-    }
-    if (message.simpleToken !== "") {
-      obj.simple_token = message.simpleToken;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<InternalAuthenticateRequest>, I>>(base?: I): InternalAuthenticateRequest {
     return InternalAuthenticateRequest.fromPartial(base ?? ({} as any));
   },
@@ -1079,15 +860,9 @@ type KeysOfUnion<T> = T extends T ? keyof T : never;
 export type Exact<P, I extends P> = P extends Builtin ? P
   : P & { [K in keyof P]: Exact<P[K], I[K]> } & { [K in Exclude<keyof I, KeysOfUnion<P>>]: never };
 
-function isSet(value: any): boolean {
-  return value !== null && value !== undefined;
-}
-
 export interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  fromJSON(object: any): T;
-  toJSON(message: T): unknown;
   create<I extends Exact<DeepPartial<T>, I>>(base?: I): T;
   fromPartial<I extends Exact<DeepPartial<T>, I>>(object: I): T;
 }

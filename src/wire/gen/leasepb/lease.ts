@@ -103,28 +103,6 @@ export const Lease: MessageFns<Lease> = {
     }
   },
 
-  fromJSON(object: any): Lease {
-    return {
-      ID: isSet(object.ID) ? BigInt(object.ID) : 0n,
-      TTL: isSet(object.TTL) ? BigInt(object.TTL) : 0n,
-      RemainingTTL: isSet(object.RemainingTTL) ? BigInt(object.RemainingTTL) : 0n,
-    };
-  },
-
-  toJSON(message: Lease): unknown {
-    const obj: any = {};
-    if (message.ID !== 0n) {
-      obj.ID = message.ID.toString();
-    }
-    if (message.TTL !== 0n) {
-      obj.TTL = message.TTL.toString();
-    }
-    if (message.RemainingTTL !== 0n) {
-      obj.RemainingTTL = message.RemainingTTL.toString();
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<Lease>, I>>(base?: I): Lease {
     return Lease.fromPartial(base ?? ({} as any));
   },
@@ -182,22 +160,6 @@ export const LeaseInternalRequest: MessageFns<LeaseInternalRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): LeaseInternalRequest {
-    return {
-      LeaseTimeToLiveRequest: isSet(object.LeaseTimeToLiveRequest)
-        ? LeaseTimeToLiveRequest.fromJSON(object.LeaseTimeToLiveRequest)
-        : undefined,
-    };
-  },
-
-  toJSON(message: LeaseInternalRequest): unknown {
-    const obj: any = {};
-    if (message.LeaseTimeToLiveRequest !== undefined) {
-      obj.LeaseTimeToLiveRequest = LeaseTimeToLiveRequest.toJSON(message.LeaseTimeToLiveRequest);
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<LeaseInternalRequest>, I>>(base?: I): LeaseInternalRequest {
@@ -258,22 +220,6 @@ export const LeaseInternalResponse: MessageFns<LeaseInternalResponse> = {
     }
   },
 
-  fromJSON(object: any): LeaseInternalResponse {
-    return {
-      LeaseTimeToLiveResponse: isSet(object.LeaseTimeToLiveResponse)
-        ? LeaseTimeToLiveResponse.fromJSON(object.LeaseTimeToLiveResponse)
-        : undefined,
-    };
-  },
-
-  toJSON(message: LeaseInternalResponse): unknown {
-    const obj: any = {};
-    if (message.LeaseTimeToLiveResponse !== undefined) {
-      obj.LeaseTimeToLiveResponse = LeaseTimeToLiveResponse.toJSON(message.LeaseTimeToLiveResponse);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<LeaseInternalResponse>, I>>(base?: I): LeaseInternalResponse {
     return LeaseInternalResponse.fromPartial(base ?? ({} as any));
   },
@@ -299,15 +245,9 @@ type KeysOfUnion<T> = T extends T ? keyof T : never;
 export type Exact<P, I extends P> = P extends Builtin ? P
   : P & { [K in keyof P]: Exact<P[K], I[K]> } & { [K in Exclude<keyof I, KeysOfUnion<P>>]: never };
 
-function isSet(value: any): boolean {
-  return value !== null && value !== undefined;
-}
-
 export interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  fromJSON(object: any): T;
-  toJSON(message: T): unknown;
   create<I extends Exact<DeepPartial<T>, I>>(base?: I): T;
   fromPartial<I extends Exact<DeepPartial<T>, I>>(object: I): T;
 }

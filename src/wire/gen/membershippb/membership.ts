@@ -97,26 +97,6 @@ export const RaftAttributes: MessageFns<RaftAttributes> = {
     }
   },
 
-  fromJSON(object: any): RaftAttributes {
-    return {
-      peerUrls: globalThis.Array.isArray(object?.peer_urls)
-        ? object.peer_urls.map((e: any) => globalThis.String(e))
-        : [],
-      isLearner: isSet(object.is_learner) ? globalThis.Boolean(object.is_learner) : false,
-    };
-  },
-
-  toJSON(message: RaftAttributes): unknown {
-    const obj: any = {};
-    if (message.peerUrls?.length) {
-      obj.peer_urls = message.peerUrls;
-    }
-    if (message.isLearner !== false) {
-      obj.is_learner = message.isLearner;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<RaftAttributes>, I>>(base?: I): RaftAttributes {
     return RaftAttributes.fromPartial(base ?? ({} as any));
   },
@@ -182,26 +162,6 @@ export const Attributes: MessageFns<Attributes> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): Attributes {
-    return {
-      name: isSet(object.name) ? globalThis.String(object.name) : "",
-      clientUrls: globalThis.Array.isArray(object?.client_urls)
-        ? object.client_urls.map((e: any) => globalThis.String(e))
-        : [],
-    };
-  },
-
-  toJSON(message: Attributes): unknown {
-    const obj: any = {};
-    if (message.name !== "") {
-      obj.name = message.name;
-    }
-    if (message.clientUrls?.length) {
-      obj.client_urls = message.clientUrls;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<Attributes>, I>>(base?: I): Attributes {
@@ -285,28 +245,6 @@ export const Member: MessageFns<Member> = {
     }
   },
 
-  fromJSON(object: any): Member {
-    return {
-      ID: isSet(object.ID) ? BigInt(object.ID) : 0n,
-      raftAttributes: isSet(object.raft_attributes) ? RaftAttributes.fromJSON(object.raft_attributes) : undefined,
-      memberAttributes: isSet(object.member_attributes) ? Attributes.fromJSON(object.member_attributes) : undefined,
-    };
-  },
-
-  toJSON(message: Member): unknown {
-    const obj: any = {};
-    if (message.ID !== 0n) {
-      obj.ID = message.ID.toString();
-    }
-    if (message.raftAttributes !== undefined) {
-      obj.raft_attributes = RaftAttributes.toJSON(message.raftAttributes);
-    }
-    if (message.memberAttributes !== undefined) {
-      obj.member_attributes = Attributes.toJSON(message.memberAttributes);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<Member>, I>>(base?: I): Member {
     return Member.fromPartial(base ?? ({} as any));
   },
@@ -366,18 +304,6 @@ export const ClusterVersionSetRequest: MessageFns<ClusterVersionSetRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): ClusterVersionSetRequest {
-    return { ver: isSet(object.ver) ? globalThis.String(object.ver) : "" };
-  },
-
-  toJSON(message: ClusterVersionSetRequest): unknown {
-    const obj: any = {};
-    if (message.ver !== "") {
-      obj.ver = message.ver;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<ClusterVersionSetRequest>, I>>(base?: I): ClusterVersionSetRequest {
@@ -449,24 +375,6 @@ export const ClusterMemberAttrSetRequest: MessageFns<ClusterMemberAttrSetRequest
     }
   },
 
-  fromJSON(object: any): ClusterMemberAttrSetRequest {
-    return {
-      memberID: isSet(object.member_ID) ? BigInt(object.member_ID) : 0n,
-      memberAttributes: isSet(object.member_attributes) ? Attributes.fromJSON(object.member_attributes) : undefined,
-    };
-  },
-
-  toJSON(message: ClusterMemberAttrSetRequest): unknown {
-    const obj: any = {};
-    if (message.memberID !== 0n) {
-      obj.member_ID = message.memberID.toString();
-    }
-    if (message.memberAttributes !== undefined) {
-      obj.member_attributes = Attributes.toJSON(message.memberAttributes);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<ClusterMemberAttrSetRequest>, I>>(base?: I): ClusterMemberAttrSetRequest {
     return ClusterMemberAttrSetRequest.fromPartial(base ?? ({} as any));
   },
@@ -536,24 +444,6 @@ export const DowngradeInfoSetRequest: MessageFns<DowngradeInfoSetRequest> = {
     }
   },
 
-  fromJSON(object: any): DowngradeInfoSetRequest {
-    return {
-      enabled: isSet(object.enabled) ? globalThis.Boolean(object.enabled) : false,
-      ver: isSet(object.ver) ? globalThis.String(object.ver) : "",
-    };
-  },
-
-  toJSON(message: DowngradeInfoSetRequest): unknown {
-    const obj: any = {};
-    if (message.enabled !== false) {
-      obj.enabled = message.enabled;
-    }
-    if (message.ver !== "") {
-      obj.ver = message.ver;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<DowngradeInfoSetRequest>, I>>(base?: I): DowngradeInfoSetRequest {
     return DowngradeInfoSetRequest.fromPartial(base ?? ({} as any));
   },
@@ -577,15 +467,9 @@ type KeysOfUnion<T> = T extends T ? keyof T : never;
 export type Exact<P, I extends P> = P extends Builtin ? P
   : P & { [K in keyof P]: Exact<P[K], I[K]> } & { [K in Exclude<keyof I, KeysOfUnion<P>>]: never };
 
-function isSet(value: any): boolean {
-  return value !== null && value !== undefined;
-}
-
 export interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  fromJSON(object: any): T;
-  toJSON(message: T): unknown;
   create<I extends Exact<DeepPartial<T>, I>>(base?: I): T;
   fromPartial<I extends Exact<DeepPartial<T>, I>>(object: I): T;
 }

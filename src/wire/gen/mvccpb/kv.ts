@@ -44,33 +44,6 @@ export namespace Event_EventType {
   export type UNRECOGNIZED = typeof Event_EventType.UNRECOGNIZED;
 }
 
-export function event_EventTypeFromJSON(object: any): Event_EventType {
-  switch (object) {
-    case 0:
-    case "PUT":
-      return Event_EventType.PUT;
-    case 1:
-    case "DELETE":
-      return Event_EventType.DELETE;
-    case -1:
-    case "UNRECOGNIZED":
-    default:
-      return Event_EventType.UNRECOGNIZED;
-  }
-}
-
-export function event_EventTypeToJSON(object: Event_EventType): string {
-  switch (object) {
-    case Event_EventType.PUT:
-      return "PUT";
-    case Event_EventType.DELETE:
-      return "DELETE";
-    case Event_EventType.UNRECOGNIZED:
-    default:
-      return "UNRECOGNIZED";
-  }
-}
-
 function createBaseKeyValue(): KeyValue {
   return {
     key: new Uint8Array(0),
@@ -190,40 +163,6 @@ export const KeyValue: MessageFns<KeyValue> = {
     }
   },
 
-  fromJSON(object: any): KeyValue {
-    return {
-      key: isSet(object.key) ? bytesFromBase64(object.key) : new Uint8Array(0),
-      createRevision: isSet(object.create_revision) ? BigInt(object.create_revision) : 0n,
-      modRevision: isSet(object.mod_revision) ? BigInt(object.mod_revision) : 0n,
-      version: isSet(object.version) ? BigInt(object.version) : 0n,
-      value: isSet(object.value) ? bytesFromBase64(object.value) : new Uint8Array(0),
-      lease: isSet(object.lease) ? BigInt(object.lease) : 0n,
-    };
-  },
-
-  toJSON(message: KeyValue): unknown {
-    const obj: any = {};
-    if (message.key.length !== 0) {
-      obj.key = base64FromBytes(message.key);
-    }
-    if (message.createRevision !== 0n) {
-      obj.create_revision = message.createRevision.toString();
-    }
-    if (message.modRevision !== 0n) {
-      obj.mod_revision = message.modRevision.toString();
-    }
-    if (message.version !== 0n) {
-      obj.version = message.version.toString();
-    }
-    if (message.value.length !== 0) {
-      obj.value = base64FromBytes(message.value);
-    }
-    if (message.lease !== 0n) {
-      obj.lease = message.lease.toString();
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<KeyValue>, I>>(base?: I): KeyValue {
     return KeyValue.fromPartial(base ?? ({} as any));
   },
@@ -310,28 +249,6 @@ export const Event: MessageFns<Event> = {
     }
   },
 
-  fromJSON(object: any): Event {
-    return {
-      type: isSet(object.type) ? event_EventTypeFromJSON(object.type) : 0,
-      kv: isSet(object.kv) ? KeyValue.fromJSON(object.kv) : undefined,
-      prevKv: isSet(object.prev_kv) ? KeyValue.fromJSON(object.prev_kv) : undefined,
-    };
-  },
-
-  toJSON(message: Event): unknown {
-    const obj: any = {};
-    if (message.type !== 0) {
-      obj.type = event_EventTypeToJSON(message.type);
-    }
-    if (message.kv !== undefined) {
-      obj.kv = KeyValue.toJSON(message.kv);
-    }
-    if (message.prevKv !== undefined) {
-      obj.prev_kv = KeyValue.toJSON(message.prevKv);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<Event>, I>>(base?: I): Event {
     return Event.fromPartial(base ?? ({} as any));
   },
@@ -346,31 +263,6 @@ export const Event: MessageFns<Event> = {
   },
 };
 
-function bytesFromBase64(b64: string): Uint8Array {
-  if ((globalThis as any).Buffer) {
-    return Uint8Array.from((globalThis as any).Buffer.from(b64, "base64"));
-  } else {
-    const bin = globalThis.atob(b64);
-    const arr = new Uint8Array(bin.length);
-    for (let i = 0; i < bin.length; ++i) {
-      arr[i] = bin.charCodeAt(i);
-    }
-    return arr;
-  }
-}
-
-function base64FromBytes(arr: Uint8Array): string {
-  if ((globalThis as any).Buffer) {
-    return (globalThis as any).Buffer.from(arr).toString("base64");
-  } else {
-    const bin: string[] = [];
-    arr.forEach((byte) => {
-      bin.push(globalThis.String.fromCharCode(byte));
-    });
-    return globalThis.btoa(bin.join(""));
-  }
-}
-
 type Builtin = Date | Function | Uint8Array | string | number | boolean | bigint | undefined;
 
 export type DeepPartial<T> = T extends bigint ? string | number | bigint
@@ -383,15 +275,9 @@ type KeysOfUnion<T> = T extends T ? keyof T : never;
 export type Exact<P, I extends P> = P extends Builtin ? P
   : P & { [K in keyof P]: Exact<P[K], I[K]> } & { [K in Exclude<keyof I, KeysOfUnion<P>>]: never };
 
-function isSet(value: any): boolean {
-  return value !== null && value !== undefined;
-}
-
 export interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  fromJSON(object: any): T;
-  toJSON(message: T): unknown;
   create<I extends Exact<DeepPartial<T>, I>>(base?: I): T;
   fromPartial<I extends Exact<DeepPartial<T>, I>>(object: I): T;
 }

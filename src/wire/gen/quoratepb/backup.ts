@@ -66,15 +66,6 @@ export const TakeBaseRequest: MessageFns<TakeBaseRequest> = {
     }
   },
 
-  fromJSON(_: any): TakeBaseRequest {
-    return {};
-  },
-
-  toJSON(_: TakeBaseRequest): unknown {
-    const obj: any = {};
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<TakeBaseRequest>, I>>(base?: I): TakeBaseRequest {
     return TakeBaseRequest.fromPartial(base ?? ({} as any));
   },
@@ -201,46 +192,6 @@ export const TakeBaseResponse: MessageFns<TakeBaseResponse> = {
     }
   },
 
-  fromJSON(object: any): TakeBaseResponse {
-    return {
-      header: isSet(object.header) ? ResponseHeader.fromJSON(object.header) : undefined,
-      url: isSet(object.url) ? globalThis.String(object.url) : "",
-      timeline: isSet(object.timeline) ? globalThis.String(object.timeline) : "",
-      revision: isSet(object.revision) ? BigInt(object.revision) : 0n,
-      size: isSet(object.size) ? BigInt(object.size) : 0n,
-      recipients: globalThis.Array.isArray(object?.recipients)
-        ? object.recipients.map((e: any) => globalThis.String(e))
-        : [],
-      isDisputed: isSet(object.is_disputed) ? globalThis.Boolean(object.is_disputed) : false,
-    };
-  },
-
-  toJSON(message: TakeBaseResponse): unknown {
-    const obj: any = {};
-    if (message.header !== undefined) {
-      obj.header = ResponseHeader.toJSON(message.header);
-    }
-    if (message.url !== "") {
-      obj.url = message.url;
-    }
-    if (message.timeline !== "") {
-      obj.timeline = message.timeline;
-    }
-    if (message.revision !== 0n) {
-      obj.revision = message.revision.toString();
-    }
-    if (message.size !== 0n) {
-      obj.size = message.size.toString();
-    }
-    if (message.recipients?.length) {
-      obj.recipients = message.recipients;
-    }
-    if (message.isDisputed !== false) {
-      obj.is_disputed = message.isDisputed;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<TakeBaseResponse>, I>>(base?: I): TakeBaseResponse {
     return TakeBaseResponse.fromPartial(base ?? ({} as any));
   },
@@ -271,15 +222,9 @@ type KeysOfUnion<T> = T extends T ? keyof T : never;
 export type Exact<P, I extends P> = P extends Builtin ? P
   : P & { [K in keyof P]: Exact<P[K], I[K]> } & { [K in Exclude<keyof I, KeysOfUnion<P>>]: never };
 
-function isSet(value: any): boolean {
-  return value !== null && value !== undefined;
-}
-
 export interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  fromJSON(object: any): T;
-  toJSON(message: T): unknown;
   create<I extends Exact<DeepPartial<T>, I>>(base?: I): T;
   fromPartial<I extends Exact<DeepPartial<T>, I>>(object: I): T;
 }

@@ -132,15 +132,6 @@ export const DescribeRequest: MessageFns<DescribeRequest> = {
     }
   },
 
-  fromJSON(_: any): DescribeRequest {
-    return {};
-  },
-
-  toJSON(_: DescribeRequest): unknown {
-    const obj: any = {};
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<DescribeRequest>, I>>(base?: I): DescribeRequest {
     return DescribeRequest.fromPartial(base ?? ({} as any));
   },
@@ -281,54 +272,6 @@ export const DescribeResponse: MessageFns<DescribeResponse> = {
     }
   },
 
-  fromJSON(object: any): DescribeResponse {
-    return {
-      supervisor: isSet(object.supervisor) ? globalThis.String(object.supervisor) : "",
-      unit: isSet(object.unit) ? globalThis.String(object.unit) : "",
-      dataDir: isSet(object.data_dir) ? globalThis.String(object.data_dir) : "",
-      certificates: globalThis.Array.isArray(object?.certificates)
-        ? object.certificates.map((e: any) => ConfiguredCertificate.fromJSON(e))
-        : [],
-      presented: globalThis.Array.isArray(object?.presented)
-        ? object.presented.map((e: any) => PresentedCertificate.fromJSON(e))
-        : [],
-      settings: isSet(object.settings) ? ClusterSettings.fromJSON(object.settings) : undefined,
-      compared: globalThis.Array.isArray(object?.compared)
-        ? object.compared.map((e: any) => ComparedSetting.fromJSON(e))
-        : [],
-      mistakes: globalThis.Array.isArray(object?.mistakes) ? object.mistakes.map((e: any) => globalThis.String(e)) : [],
-    };
-  },
-
-  toJSON(message: DescribeResponse): unknown {
-    const obj: any = {};
-    if (message.supervisor !== "") {
-      obj.supervisor = message.supervisor;
-    }
-    if (message.unit !== "") {
-      obj.unit = message.unit;
-    }
-    if (message.dataDir !== "") {
-      obj.data_dir = message.dataDir;
-    }
-    if (message.certificates?.length) {
-      obj.certificates = message.certificates.map((e) => ConfiguredCertificate.toJSON(e));
-    }
-    if (message.presented?.length) {
-      obj.presented = message.presented.map((e) => PresentedCertificate.toJSON(e));
-    }
-    if (message.settings !== undefined) {
-      obj.settings = ClusterSettings.toJSON(message.settings);
-    }
-    if (message.compared?.length) {
-      obj.compared = message.compared.map((e) => ComparedSetting.toJSON(e));
-    }
-    if (message.mistakes?.length) {
-      obj.mistakes = message.mistakes;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<DescribeResponse>, I>>(base?: I): DescribeResponse {
     return DescribeResponse.fromPartial(base ?? ({} as any));
   },
@@ -404,24 +347,6 @@ export const ComparedSetting: MessageFns<ComparedSetting> = {
     }
   },
 
-  fromJSON(object: any): ComparedSetting {
-    return {
-      name: isSet(object.name) ? globalThis.String(object.name) : "",
-      value: isSet(object.value) ? globalThis.String(object.value) : "",
-    };
-  },
-
-  toJSON(message: ComparedSetting): unknown {
-    const obj: any = {};
-    if (message.name !== "") {
-      obj.name = message.name;
-    }
-    if (message.value !== "") {
-      obj.value = message.value;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<ComparedSetting>, I>>(base?: I): ComparedSetting {
     return ComparedSetting.fromPartial(base ?? ({} as any));
   },
@@ -489,24 +414,6 @@ export const ClusterSettings: MessageFns<ClusterSettings> = {
     }
   },
 
-  fromJSON(object: any): ClusterSettings {
-    return {
-      flags: globalThis.Array.isArray(object?.flags) ? object.flags.map((e: any) => globalThis.String(e)) : [],
-      omitted: globalThis.Array.isArray(object?.omitted) ? object.omitted.map((e: any) => globalThis.String(e)) : [],
-    };
-  },
-
-  toJSON(message: ClusterSettings): unknown {
-    const obj: any = {};
-    if (message.flags?.length) {
-      obj.flags = message.flags;
-    }
-    if (message.omitted?.length) {
-      obj.omitted = message.omitted;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<ClusterSettings>, I>>(base?: I): ClusterSettings {
     return ClusterSettings.fromPartial(base ?? ({} as any));
   },
@@ -572,24 +479,6 @@ export const Validity: MessageFns<Validity> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): Validity {
-    return {
-      subject: isSet(object.subject) ? globalThis.String(object.subject) : "",
-      notAfter: isSet(object.not_after) ? globalThis.Number(object.not_after) : 0,
-    };
-  },
-
-  toJSON(message: Validity): unknown {
-    const obj: any = {};
-    if (message.subject !== "") {
-      obj.subject = message.subject;
-    }
-    if (message.notAfter !== 0) {
-      obj.not_after = floatToJson(message.notAfter);
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<Validity>, I>>(base?: I): Validity {
@@ -770,62 +659,6 @@ export const ConfiguredCertificate: MessageFns<ConfiguredCertificate> = {
     }
   },
 
-  fromJSON(object: any): ConfiguredCertificate {
-    return {
-      use: isSet(object.use) ? globalThis.String(object.use) : "",
-      path: isSet(object.path) ? globalThis.String(object.path) : "",
-      keyPath: isSet(object.key_path) ? globalThis.String(object.key_path) : "",
-      loaded: isSet(object.loaded) ? Validity.fromJSON(object.loaded) : undefined,
-      file: isSet(object.file) ? Validity.fromJSON(object.file) : undefined,
-      error: isSet(object.error) ? globalThis.String(object.error) : "",
-      rejection: isSet(object.rejection) ? globalThis.String(object.rejection) : "",
-      keyMatchesLoaded: isSet(object.key_matches_loaded) ? globalThis.Boolean(object.key_matches_loaded) : false,
-      caPath: isSet(object.ca_path) ? globalThis.String(object.ca_path) : "",
-      caKeyPath: isSet(object.ca_key_path) ? globalThis.String(object.ca_key_path) : "",
-      trustIds: globalThis.Array.isArray(object?.trust_ids)
-        ? object.trust_ids.map((e: any) => globalThis.String(e))
-        : [],
-    };
-  },
-
-  toJSON(message: ConfiguredCertificate): unknown {
-    const obj: any = {};
-    if (message.use !== "") {
-      obj.use = message.use;
-    }
-    if (message.path !== "") {
-      obj.path = message.path;
-    }
-    if (message.keyPath !== "") {
-      obj.key_path = message.keyPath;
-    }
-    if (message.loaded !== undefined) {
-      obj.loaded = Validity.toJSON(message.loaded);
-    }
-    if (message.file !== undefined) {
-      obj.file = Validity.toJSON(message.file);
-    }
-    if (message.error !== "") {
-      obj.error = message.error;
-    }
-    if (message.rejection !== "") {
-      obj.rejection = message.rejection;
-    }
-    if (message.keyMatchesLoaded !== false) {
-      obj.key_matches_loaded = message.keyMatchesLoaded;
-    }
-    if (message.caPath !== "") {
-      obj.ca_path = message.caPath;
-    }
-    if (message.caKeyPath !== "") {
-      obj.ca_key_path = message.caKeyPath;
-    }
-    if (message.trustIds?.length) {
-      obj.trust_ids = message.trustIds;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<ConfiguredCertificate>, I>>(base?: I): ConfiguredCertificate {
     return ConfiguredCertificate.fromPartial(base ?? ({} as any));
   },
@@ -937,36 +770,6 @@ export const PresentedCertificate: MessageFns<PresentedCertificate> = {
     }
   },
 
-  fromJSON(object: any): PresentedCertificate {
-    return {
-      listener: isSet(object.listener) ? globalThis.String(object.listener) : "",
-      address: isSet(object.address) ? globalThis.String(object.address) : "",
-      validity: isSet(object.validity) ? Validity.fromJSON(object.validity) : undefined,
-      isRejected: isSet(object.is_rejected) ? globalThis.Boolean(object.is_rejected) : false,
-      leafSubject: isSet(object.leaf_subject) ? globalThis.String(object.leaf_subject) : "",
-    };
-  },
-
-  toJSON(message: PresentedCertificate): unknown {
-    const obj: any = {};
-    if (message.listener !== "") {
-      obj.listener = message.listener;
-    }
-    if (message.address !== "") {
-      obj.address = message.address;
-    }
-    if (message.validity !== undefined) {
-      obj.validity = Validity.toJSON(message.validity);
-    }
-    if (message.isRejected !== false) {
-      obj.is_rejected = message.isRejected;
-    }
-    if (message.leafSubject !== "") {
-      obj.leaf_subject = message.leafSubject;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<PresentedCertificate>, I>>(base?: I): PresentedCertificate {
     return PresentedCertificate.fromPartial(base ?? ({} as any));
   },
@@ -983,10 +786,6 @@ export const PresentedCertificate: MessageFns<PresentedCertificate> = {
   },
 };
 
-function floatToJson(value: number | null | undefined): number | string | null | undefined {
-  return typeof value === "number" && !globalThis.Number.isFinite(value) ? globalThis.String(value) : value;
-}
-
 type Builtin = Date | Function | Uint8Array | string | number | boolean | bigint | undefined;
 
 export type DeepPartial<T> = T extends bigint ? string | number | bigint
@@ -999,15 +798,9 @@ type KeysOfUnion<T> = T extends T ? keyof T : never;
 export type Exact<P, I extends P> = P extends Builtin ? P
   : P & { [K in keyof P]: Exact<P[K], I[K]> } & { [K in Exclude<keyof I, KeysOfUnion<P>>]: never };
 
-function isSet(value: any): boolean {
-  return value !== null && value !== undefined;
-}
-
 export interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  fromJSON(object: any): T;
-  toJSON(message: T): unknown;
   create<I extends Exact<DeepPartial<T>, I>>(base?: I): T;
   fromPartial<I extends Exact<DeepPartial<T>, I>>(object: I): T;
 }

@@ -179,18 +179,6 @@ export const UsageRequest: MessageFns<UsageRequest> = {
     }
   },
 
-  fromJSON(object: any): UsageRequest {
-    return { limit: isSet(object.limit) ? globalThis.Number(object.limit) : 0 };
-  },
-
-  toJSON(message: UsageRequest): unknown {
-    const obj: any = {};
-    if (message.limit !== 0) {
-      obj.limit = Math.round(message.limit);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<UsageRequest>, I>>(base?: I): UsageRequest {
     return UsageRequest.fromPartial(base ?? ({} as any));
   },
@@ -392,70 +380,6 @@ export const UsageResponse: MessageFns<UsageResponse> = {
     }
   },
 
-  fromJSON(object: any): UsageResponse {
-    return {
-      header: isSet(object.header) ? ResponseHeader.fromJSON(object.header) : undefined,
-      total: isSet(object.total) ? Rows.fromJSON(object.total) : undefined,
-      bytesPerMinute: isSet(object.bytes_per_minute) ? BigInt(object.bytes_per_minute) : undefined,
-      prefixes: globalThis.Array.isArray(object?.prefixes)
-        ? object.prefixes.map((e: any) => PrefixUsage.fromJSON(e))
-        : [],
-      largestKeys: globalThis.Array.isArray(object?.largest_keys)
-        ? object.largest_keys.map((e: any) => KeyUsage.fromJSON(e))
-        : [],
-      mostRevisedKeys: globalThis.Array.isArray(object?.most_revised_keys)
-        ? object.most_revised_keys.map((e: any) => KeyUsage.fromJSON(e))
-        : [],
-      volumeBytes: isSet(object.volume_bytes) ? BigInt(object.volume_bytes) : 0n,
-      volumeFreeBytes: isSet(object.volume_free_bytes) ? BigInt(object.volume_free_bytes) : 0n,
-      shortage: isSet(object.shortage) ? Shortage.fromJSON(object.shortage) : undefined,
-      mainPrefix: isSet(object.main_prefix) ? PrefixUsage.fromJSON(object.main_prefix) : undefined,
-      ordinaryWriteLimit: isSet(object.ordinary_write_limit) ? BigInt(object.ordinary_write_limit) : undefined,
-      limits: isSet(object.limits) ? Limits.fromJSON(object.limits) : undefined,
-    };
-  },
-
-  toJSON(message: UsageResponse): unknown {
-    const obj: any = {};
-    if (message.header !== undefined) {
-      obj.header = ResponseHeader.toJSON(message.header);
-    }
-    if (message.total !== undefined) {
-      obj.total = Rows.toJSON(message.total);
-    }
-    if (message.bytesPerMinute !== undefined) {
-      obj.bytes_per_minute = message.bytesPerMinute.toString();
-    }
-    if (message.prefixes?.length) {
-      obj.prefixes = message.prefixes.map((e) => PrefixUsage.toJSON(e));
-    }
-    if (message.largestKeys?.length) {
-      obj.largest_keys = message.largestKeys.map((e) => KeyUsage.toJSON(e));
-    }
-    if (message.mostRevisedKeys?.length) {
-      obj.most_revised_keys = message.mostRevisedKeys.map((e) => KeyUsage.toJSON(e));
-    }
-    if (message.volumeBytes !== 0n) {
-      obj.volume_bytes = message.volumeBytes.toString();
-    }
-    if (message.volumeFreeBytes !== 0n) {
-      obj.volume_free_bytes = message.volumeFreeBytes.toString();
-    }
-    if (message.shortage !== undefined) {
-      obj.shortage = Shortage.toJSON(message.shortage);
-    }
-    if (message.mainPrefix !== undefined) {
-      obj.main_prefix = PrefixUsage.toJSON(message.mainPrefix);
-    }
-    if (message.ordinaryWriteLimit !== undefined) {
-      obj.ordinary_write_limit = message.ordinaryWriteLimit.toString();
-    }
-    if (message.limits !== undefined) {
-      obj.limits = Limits.toJSON(message.limits);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<UsageResponse>, I>>(base?: I): UsageResponse {
     return UsageResponse.fromPartial(base ?? ({} as any));
   },
@@ -569,32 +493,6 @@ export const Limits: MessageFns<Limits> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): Limits {
-    return {
-      fingerprint: isSet(object.fingerprint) ? globalThis.String(object.fingerprint) : "",
-      fileError: isSet(object.file_error) ? globalThis.String(object.file_error) : "",
-      quotaCount: isSet(object.quota_count) ? globalThis.Number(object.quota_count) : 0,
-      quotas: globalThis.Array.isArray(object?.quotas) ? object.quotas.map((e: any) => PrefixQuota.fromJSON(e)) : [],
-    };
-  },
-
-  toJSON(message: Limits): unknown {
-    const obj: any = {};
-    if (message.fingerprint !== "") {
-      obj.fingerprint = message.fingerprint;
-    }
-    if (message.fileError !== "") {
-      obj.file_error = message.fileError;
-    }
-    if (message.quotaCount !== 0) {
-      obj.quota_count = Math.round(message.quotaCount);
-    }
-    if (message.quotas?.length) {
-      obj.quotas = message.quotas.map((e) => PrefixQuota.toJSON(e));
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<Limits>, I>>(base?: I): Limits {
@@ -777,62 +675,6 @@ export const PrefixQuota: MessageFns<PrefixQuota> = {
     }
   },
 
-  fromJSON(object: any): PrefixQuota {
-    return {
-      name: isSet(object.name) ? globalThis.String(object.name) : "",
-      prefix: isSet(object.prefix) ? bytesFromBase64(object.prefix) : new Uint8Array(0),
-      isPerChild: isSet(object.is_per_child) ? globalThis.Boolean(object.is_per_child) : false,
-      isEnforced: isSet(object.is_enforced) ? globalThis.Boolean(object.is_enforced) : false,
-      bytesLimit: isSet(object.bytes_limit) ? globalThis.Number(object.bytes_limit) : undefined,
-      keysLimit: isSet(object.keys_limit) ? globalThis.Number(object.keys_limit) : undefined,
-      historyLimit: isSet(object.history_limit) ? globalThis.Number(object.history_limit) : undefined,
-      exceededWrites: isSet(object.exceeded_writes) ? globalThis.Number(object.exceeded_writes) : 0,
-      children: isSet(object.children) ? globalThis.Number(object.children) : 0,
-      prefixes: globalThis.Array.isArray(object?.prefixes)
-        ? object.prefixes.map((e: any) => QuotaUsage.fromJSON(e))
-        : [],
-      lastRejection: isSet(object.last_rejection) ? QuotaRejection.fromJSON(object.last_rejection) : undefined,
-    };
-  },
-
-  toJSON(message: PrefixQuota): unknown {
-    const obj: any = {};
-    if (message.name !== "") {
-      obj.name = message.name;
-    }
-    if (message.prefix.length !== 0) {
-      obj.prefix = base64FromBytes(message.prefix);
-    }
-    if (message.isPerChild !== false) {
-      obj.is_per_child = message.isPerChild;
-    }
-    if (message.isEnforced !== false) {
-      obj.is_enforced = message.isEnforced;
-    }
-    if (message.bytesLimit !== undefined) {
-      obj.bytes_limit = floatToJson(message.bytesLimit);
-    }
-    if (message.keysLimit !== undefined) {
-      obj.keys_limit = floatToJson(message.keysLimit);
-    }
-    if (message.historyLimit !== undefined) {
-      obj.history_limit = floatToJson(message.historyLimit);
-    }
-    if (message.exceededWrites !== 0) {
-      obj.exceeded_writes = floatToJson(message.exceededWrites);
-    }
-    if (message.children !== 0) {
-      obj.children = floatToJson(message.children);
-    }
-    if (message.prefixes?.length) {
-      obj.prefixes = message.prefixes.map((e) => QuotaUsage.toJSON(e));
-    }
-    if (message.lastRejection !== undefined) {
-      obj.last_rejection = QuotaRejection.toJSON(message.lastRejection);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<PrefixQuota>, I>>(base?: I): PrefixQuota {
     return PrefixQuota.fromPartial(base ?? ({} as any));
   },
@@ -920,28 +762,6 @@ export const QuotaRejection: MessageFns<QuotaRejection> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): QuotaRejection {
-    return {
-      prefix: isSet(object.prefix) ? bytesFromBase64(object.prefix) : new Uint8Array(0),
-      limit: isSet(object.limit) ? globalThis.String(object.limit) : "",
-      ageMs: isSet(object.age_ms) ? globalThis.Number(object.age_ms) : 0,
-    };
-  },
-
-  toJSON(message: QuotaRejection): unknown {
-    const obj: any = {};
-    if (message.prefix.length !== 0) {
-      obj.prefix = base64FromBytes(message.prefix);
-    }
-    if (message.limit !== "") {
-      obj.limit = message.limit;
-    }
-    if (message.ageMs !== 0) {
-      obj.age_ms = floatToJson(message.ageMs);
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<QuotaRejection>, I>>(base?: I): QuotaRejection {
@@ -1032,32 +852,6 @@ export const QuotaUsage: MessageFns<QuotaUsage> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): QuotaUsage {
-    return {
-      prefix: isSet(object.prefix) ? bytesFromBase64(object.prefix) : new Uint8Array(0),
-      keys: isSet(object.keys) ? globalThis.Number(object.keys) : 0,
-      liveBytes: isSet(object.live_bytes) ? globalThis.Number(object.live_bytes) : 0,
-      historyBytes: isSet(object.history_bytes) ? globalThis.Number(object.history_bytes) : 0,
-    };
-  },
-
-  toJSON(message: QuotaUsage): unknown {
-    const obj: any = {};
-    if (message.prefix.length !== 0) {
-      obj.prefix = base64FromBytes(message.prefix);
-    }
-    if (message.keys !== 0) {
-      obj.keys = floatToJson(message.keys);
-    }
-    if (message.liveBytes !== 0) {
-      obj.live_bytes = floatToJson(message.liveBytes);
-    }
-    if (message.historyBytes !== 0) {
-      obj.history_bytes = floatToJson(message.historyBytes);
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<QuotaUsage>, I>>(base?: I): QuotaUsage {
@@ -1160,36 +954,6 @@ export const Shortage: MessageFns<Shortage> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): Shortage {
-    return {
-      cause: isSet(object.cause) ? globalThis.String(object.cause) : "",
-      reason: isSet(object.reason) ? globalThis.String(object.reason) : "",
-      until: isSet(object.until) ? globalThis.String(object.until) : "",
-      secondsLeft: isSet(object.seconds_left) ? globalThis.Number(object.seconds_left) : undefined,
-      command: isSet(object.command) ? globalThis.String(object.command) : "",
-    };
-  },
-
-  toJSON(message: Shortage): unknown {
-    const obj: any = {};
-    if (message.cause !== "") {
-      obj.cause = message.cause;
-    }
-    if (message.reason !== "") {
-      obj.reason = message.reason;
-    }
-    if (message.until !== "") {
-      obj.until = message.until;
-    }
-    if (message.secondsLeft !== undefined) {
-      obj.seconds_left = Math.round(message.secondsLeft);
-    }
-    if (message.command !== "") {
-      obj.command = message.command;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<Shortage>, I>>(base?: I): Shortage {
@@ -1296,32 +1060,6 @@ export const Rows: MessageFns<Rows> = {
     }
   },
 
-  fromJSON(object: any): Rows {
-    return {
-      keys: isSet(object.keys) ? BigInt(object.keys) : 0n,
-      liveBytes: isSet(object.live_bytes) ? BigInt(object.live_bytes) : 0n,
-      historyRows: isSet(object.history_rows) ? BigInt(object.history_rows) : 0n,
-      historyBytes: isSet(object.history_bytes) ? BigInt(object.history_bytes) : 0n,
-    };
-  },
-
-  toJSON(message: Rows): unknown {
-    const obj: any = {};
-    if (message.keys !== 0n) {
-      obj.keys = message.keys.toString();
-    }
-    if (message.liveBytes !== 0n) {
-      obj.live_bytes = message.liveBytes.toString();
-    }
-    if (message.historyRows !== 0n) {
-      obj.history_rows = message.historyRows.toString();
-    }
-    if (message.historyBytes !== 0n) {
-      obj.history_bytes = message.historyBytes.toString();
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<Rows>, I>>(base?: I): Rows {
     return Rows.fromPartial(base ?? ({} as any));
   },
@@ -1420,32 +1158,6 @@ export const PrefixUsage: MessageFns<PrefixUsage> = {
     }
   },
 
-  fromJSON(object: any): PrefixUsage {
-    return {
-      prefix: isSet(object.prefix) ? bytesFromBase64(object.prefix) : new Uint8Array(0),
-      isKey: isSet(object.is_key) ? globalThis.Boolean(object.is_key) : false,
-      rows: isSet(object.rows) ? Rows.fromJSON(object.rows) : undefined,
-      bytesPerMinute: isSet(object.bytes_per_minute) ? BigInt(object.bytes_per_minute) : undefined,
-    };
-  },
-
-  toJSON(message: PrefixUsage): unknown {
-    const obj: any = {};
-    if (message.prefix.length !== 0) {
-      obj.prefix = base64FromBytes(message.prefix);
-    }
-    if (message.isKey !== false) {
-      obj.is_key = message.isKey;
-    }
-    if (message.rows !== undefined) {
-      obj.rows = Rows.toJSON(message.rows);
-    }
-    if (message.bytesPerMinute !== undefined) {
-      obj.bytes_per_minute = message.bytesPerMinute.toString();
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<PrefixUsage>, I>>(base?: I): PrefixUsage {
     return PrefixUsage.fromPartial(base ?? ({} as any));
   },
@@ -1517,24 +1229,6 @@ export const KeyUsage: MessageFns<KeyUsage> = {
     }
   },
 
-  fromJSON(object: any): KeyUsage {
-    return {
-      key: isSet(object.key) ? bytesFromBase64(object.key) : new Uint8Array(0),
-      rows: isSet(object.rows) ? Rows.fromJSON(object.rows) : undefined,
-    };
-  },
-
-  toJSON(message: KeyUsage): unknown {
-    const obj: any = {};
-    if (message.key.length !== 0) {
-      obj.key = base64FromBytes(message.key);
-    }
-    if (message.rows !== undefined) {
-      obj.rows = Rows.toJSON(message.rows);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<KeyUsage>, I>>(base?: I): KeyUsage {
     return KeyUsage.fromPartial(base ?? ({} as any));
   },
@@ -1545,35 +1239,6 @@ export const KeyUsage: MessageFns<KeyUsage> = {
     return message;
   },
 };
-
-function bytesFromBase64(b64: string): Uint8Array {
-  if ((globalThis as any).Buffer) {
-    return Uint8Array.from((globalThis as any).Buffer.from(b64, "base64"));
-  } else {
-    const bin = globalThis.atob(b64);
-    const arr = new Uint8Array(bin.length);
-    for (let i = 0; i < bin.length; ++i) {
-      arr[i] = bin.charCodeAt(i);
-    }
-    return arr;
-  }
-}
-
-function base64FromBytes(arr: Uint8Array): string {
-  if ((globalThis as any).Buffer) {
-    return (globalThis as any).Buffer.from(arr).toString("base64");
-  } else {
-    const bin: string[] = [];
-    arr.forEach((byte) => {
-      bin.push(globalThis.String.fromCharCode(byte));
-    });
-    return globalThis.btoa(bin.join(""));
-  }
-}
-
-function floatToJson(value: number | null | undefined): number | string | null | undefined {
-  return typeof value === "number" && !globalThis.Number.isFinite(value) ? globalThis.String(value) : value;
-}
 
 type Builtin = Date | Function | Uint8Array | string | number | boolean | bigint | undefined;
 
@@ -1587,15 +1252,9 @@ type KeysOfUnion<T> = T extends T ? keyof T : never;
 export type Exact<P, I extends P> = P extends Builtin ? P
   : P & { [K in keyof P]: Exact<P[K], I[K]> } & { [K in Exclude<keyof I, KeysOfUnion<P>>]: never };
 
-function isSet(value: any): boolean {
-  return value !== null && value !== undefined;
-}
-
 export interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  fromJSON(object: any): T;
-  toJSON(message: T): unknown;
   create<I extends Exact<DeepPartial<T>, I>>(base?: I): T;
   fromPartial<I extends Exact<DeepPartial<T>, I>>(object: I): T;
 }

@@ -308,28 +308,6 @@ export const LoadRequest: MessageFns<LoadRequest> = {
     }
   },
 
-  fromJSON(object: any): LoadRequest {
-    return {
-      windowSeconds: isSet(object.window_seconds) ? globalThis.Number(object.window_seconds) : 0,
-      limit: isSet(object.limit) ? globalThis.Number(object.limit) : 0,
-      order: isSet(object.order) ? globalThis.String(object.order) : "",
-    };
-  },
-
-  toJSON(message: LoadRequest): unknown {
-    const obj: any = {};
-    if (message.windowSeconds !== 0) {
-      obj.window_seconds = Math.round(message.windowSeconds);
-    }
-    if (message.limit !== 0) {
-      obj.limit = Math.round(message.limit);
-    }
-    if (message.order !== "") {
-      obj.order = message.order;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<LoadRequest>, I>>(base?: I): LoadRequest {
     return LoadRequest.fromPartial(base ?? ({} as any));
   },
@@ -497,60 +475,6 @@ export const LoadResponse: MessageFns<LoadResponse> = {
     }
   },
 
-  fromJSON(object: any): LoadResponse {
-    return {
-      header: isSet(object.header) ? ResponseHeader.fromJSON(object.header) : undefined,
-      seconds: isSet(object.seconds) ? globalThis.Number(object.seconds) : 0,
-      total: isSet(object.total) ? Totals.fromJSON(object.total) : undefined,
-      clients: globalThis.Array.isArray(object?.clients) ? object.clients.map((e: any) => LoadRow.fromJSON(e)) : [],
-      methods: globalThis.Array.isArray(object?.methods) ? object.methods.map((e: any) => LoadRow.fromJSON(e)) : [],
-      prefixes: globalThis.Array.isArray(object?.prefixes) ? object.prefixes.map((e: any) => LoadRow.fromJSON(e)) : [],
-      requests: globalThis.Array.isArray(object?.requests) ? object.requests.map((e: any) => LoadRow.fromJSON(e)) : [],
-      watchers: globalThis.Array.isArray(object?.watchers)
-        ? object.watchers.map((e: any) => WatcherGroup.fromJSON(e))
-        : [],
-      slowRequests: globalThis.Array.isArray(object?.slow_requests)
-        ? object.slow_requests.map((e: any) => SlowRequest.fromJSON(e))
-        : [],
-      overdueRequests: isSet(object.overdue_requests) ? globalThis.Number(object.overdue_requests) : 0,
-    };
-  },
-
-  toJSON(message: LoadResponse): unknown {
-    const obj: any = {};
-    if (message.header !== undefined) {
-      obj.header = ResponseHeader.toJSON(message.header);
-    }
-    if (message.seconds !== 0) {
-      obj.seconds = floatToJson(message.seconds);
-    }
-    if (message.total !== undefined) {
-      obj.total = Totals.toJSON(message.total);
-    }
-    if (message.clients?.length) {
-      obj.clients = message.clients.map((e) => LoadRow.toJSON(e));
-    }
-    if (message.methods?.length) {
-      obj.methods = message.methods.map((e) => LoadRow.toJSON(e));
-    }
-    if (message.prefixes?.length) {
-      obj.prefixes = message.prefixes.map((e) => LoadRow.toJSON(e));
-    }
-    if (message.requests?.length) {
-      obj.requests = message.requests.map((e) => LoadRow.toJSON(e));
-    }
-    if (message.watchers?.length) {
-      obj.watchers = message.watchers.map((e) => WatcherGroup.toJSON(e));
-    }
-    if (message.slowRequests?.length) {
-      obj.slow_requests = message.slowRequests.map((e) => SlowRequest.toJSON(e));
-    }
-    if (message.overdueRequests !== 0) {
-      obj.overdue_requests = floatToJson(message.overdueRequests);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<LoadResponse>, I>>(base?: I): LoadResponse {
     return LoadResponse.fromPartial(base ?? ({} as any));
   },
@@ -639,28 +563,6 @@ export const ClientIdentity: MessageFns<ClientIdentity> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): ClientIdentity {
-    return {
-      user: isSet(object.user) ? globalThis.String(object.user) : "",
-      address: isSet(object.address) ? globalThis.String(object.address) : "",
-      userAgent: isSet(object.user_agent) ? globalThis.String(object.user_agent) : "",
-    };
-  },
-
-  toJSON(message: ClientIdentity): unknown {
-    const obj: any = {};
-    if (message.user !== "") {
-      obj.user = message.user;
-    }
-    if (message.address !== "") {
-      obj.address = message.address;
-    }
-    if (message.userAgent !== "") {
-      obj.user_agent = message.userAgent;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<ClientIdentity>, I>>(base?: I): ClientIdentity {
@@ -775,40 +677,6 @@ export const Totals: MessageFns<Totals> = {
     }
   },
 
-  fromJSON(object: any): Totals {
-    return {
-      requests: isSet(object.requests) ? globalThis.Number(object.requests) : 0,
-      errors: isSet(object.errors) ? globalThis.Number(object.errors) : 0,
-      receivedBytes: isSet(object.received_bytes) ? globalThis.Number(object.received_bytes) : 0,
-      sentBytes: isSet(object.sent_bytes) ? globalThis.Number(object.sent_bytes) : 0,
-      timeMs: isSet(object.time_ms) ? globalThis.Number(object.time_ms) : 0,
-      maxMs: isSet(object.max_ms) ? globalThis.Number(object.max_ms) : 0,
-    };
-  },
-
-  toJSON(message: Totals): unknown {
-    const obj: any = {};
-    if (message.requests !== 0) {
-      obj.requests = floatToJson(message.requests);
-    }
-    if (message.errors !== 0) {
-      obj.errors = floatToJson(message.errors);
-    }
-    if (message.receivedBytes !== 0) {
-      obj.received_bytes = floatToJson(message.receivedBytes);
-    }
-    if (message.sentBytes !== 0) {
-      obj.sent_bytes = floatToJson(message.sentBytes);
-    }
-    if (message.timeMs !== 0) {
-      obj.time_ms = floatToJson(message.timeMs);
-    }
-    if (message.maxMs !== 0) {
-      obj.max_ms = floatToJson(message.maxMs);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<Totals>, I>>(base?: I): Totals {
     return Totals.fromPartial(base ?? ({} as any));
   },
@@ -900,32 +768,6 @@ export const LoadRow: MessageFns<LoadRow> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): LoadRow {
-    return {
-      client: isSet(object.client) ? ClientIdentity.fromJSON(object.client) : undefined,
-      method: isSet(object.method) ? globalThis.String(object.method) : "",
-      prefix: isSet(object.prefix) ? bytesFromBase64(object.prefix) : undefined,
-      totals: isSet(object.totals) ? Totals.fromJSON(object.totals) : undefined,
-    };
-  },
-
-  toJSON(message: LoadRow): unknown {
-    const obj: any = {};
-    if (message.client !== undefined) {
-      obj.client = ClientIdentity.toJSON(message.client);
-    }
-    if (message.method !== "") {
-      obj.method = message.method;
-    }
-    if (message.prefix !== undefined) {
-      obj.prefix = base64FromBytes(message.prefix);
-    }
-    if (message.totals !== undefined) {
-      obj.totals = Totals.toJSON(message.totals);
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<LoadRow>, I>>(base?: I): LoadRow {
@@ -1074,48 +916,6 @@ export const WatcherGroup: MessageFns<WatcherGroup> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): WatcherGroup {
-    return {
-      client: isSet(object.client) ? ClientIdentity.fromJSON(object.client) : undefined,
-      prefix: isSet(object.prefix) ? bytesFromBase64(object.prefix) : undefined,
-      streams: isSet(object.streams) ? globalThis.Number(object.streams) : 0,
-      watchers: isSet(object.watchers) ? globalThis.Number(object.watchers) : 0,
-      slowWatchers: isSet(object.slow_watchers) ? globalThis.Number(object.slow_watchers) : 0,
-      lagRevisions: isSet(object.lag_revisions) ? globalThis.Number(object.lag_revisions) : 0,
-      lagSeconds: isSet(object.lag_seconds) ? globalThis.Number(object.lag_seconds) : 0,
-      bufferedBytes: isSet(object.buffered_bytes) ? globalThis.Number(object.buffered_bytes) : 0,
-    };
-  },
-
-  toJSON(message: WatcherGroup): unknown {
-    const obj: any = {};
-    if (message.client !== undefined) {
-      obj.client = ClientIdentity.toJSON(message.client);
-    }
-    if (message.prefix !== undefined) {
-      obj.prefix = base64FromBytes(message.prefix);
-    }
-    if (message.streams !== 0) {
-      obj.streams = floatToJson(message.streams);
-    }
-    if (message.watchers !== 0) {
-      obj.watchers = floatToJson(message.watchers);
-    }
-    if (message.slowWatchers !== 0) {
-      obj.slow_watchers = floatToJson(message.slowWatchers);
-    }
-    if (message.lagRevisions !== 0) {
-      obj.lag_revisions = floatToJson(message.lagRevisions);
-    }
-    if (message.lagSeconds !== 0) {
-      obj.lag_seconds = floatToJson(message.lagSeconds);
-    }
-    if (message.bufferedBytes !== 0) {
-      obj.buffered_bytes = floatToJson(message.bufferedBytes);
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<WatcherGroup>, I>>(base?: I): WatcherGroup {
@@ -1316,64 +1116,6 @@ export const SlowRequest: MessageFns<SlowRequest> = {
     }
   },
 
-  fromJSON(object: any): SlowRequest {
-    return {
-      at: isSet(object.at) ? globalThis.Number(object.at) : 0,
-      client: isSet(object.client) ? ClientIdentity.fromJSON(object.client) : undefined,
-      method: isSet(object.method) ? globalThis.String(object.method) : "",
-      prefix: isSet(object.prefix) ? bytesFromBase64(object.prefix) : undefined,
-      code: isSet(object.code) ? globalThis.Number(object.code) : 0,
-      receivedBytes: isSet(object.received_bytes) ? globalThis.Number(object.received_bytes) : 0,
-      sentBytes: isSet(object.sent_bytes) ? globalThis.Number(object.sent_bytes) : 0,
-      queueMs: isSet(object.queue_ms) ? globalThis.Number(object.queue_ms) : 0,
-      fsyncMs: isSet(object.fsync_ms) ? globalThis.Number(object.fsync_ms) : 0,
-      replicationMs: isSet(object.replication_ms) ? globalThis.Number(object.replication_ms) : 0,
-      applyMs: isSet(object.apply_ms) ? globalThis.Number(object.apply_ms) : 0,
-      sendMs: isSet(object.send_ms) ? globalThis.Number(object.send_ms) : 0,
-    };
-  },
-
-  toJSON(message: SlowRequest): unknown {
-    const obj: any = {};
-    if (message.at !== 0) {
-      obj.at = floatToJson(message.at);
-    }
-    if (message.client !== undefined) {
-      obj.client = ClientIdentity.toJSON(message.client);
-    }
-    if (message.method !== "") {
-      obj.method = message.method;
-    }
-    if (message.prefix !== undefined) {
-      obj.prefix = base64FromBytes(message.prefix);
-    }
-    if (message.code !== 0) {
-      obj.code = Math.round(message.code);
-    }
-    if (message.receivedBytes !== 0) {
-      obj.received_bytes = floatToJson(message.receivedBytes);
-    }
-    if (message.sentBytes !== 0) {
-      obj.sent_bytes = floatToJson(message.sentBytes);
-    }
-    if (message.queueMs !== 0) {
-      obj.queue_ms = floatToJson(message.queueMs);
-    }
-    if (message.fsyncMs !== 0) {
-      obj.fsync_ms = floatToJson(message.fsyncMs);
-    }
-    if (message.replicationMs !== 0) {
-      obj.replication_ms = floatToJson(message.replicationMs);
-    }
-    if (message.applyMs !== 0) {
-      obj.apply_ms = floatToJson(message.applyMs);
-    }
-    if (message.sendMs !== 0) {
-      obj.send_ms = floatToJson(message.sendMs);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<SlowRequest>, I>>(base?: I): SlowRequest {
     return SlowRequest.fromPartial(base ?? ({} as any));
   },
@@ -1462,28 +1204,6 @@ export const HealthRequest: MessageFns<HealthRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): HealthRequest {
-    return {
-      historySeconds: isSet(object.history_seconds) ? globalThis.Number(object.history_seconds) : 0,
-      after: isSet(object.after) ? HealthCursor.fromJSON(object.after) : undefined,
-      metrics: globalThis.Array.isArray(object?.metrics) ? object.metrics.map((e: any) => globalThis.String(e)) : [],
-    };
-  },
-
-  toJSON(message: HealthRequest): unknown {
-    const obj: any = {};
-    if (message.historySeconds !== 0) {
-      obj.history_seconds = Math.round(message.historySeconds);
-    }
-    if (message.after !== undefined) {
-      obj.after = HealthCursor.toJSON(message.after);
-    }
-    if (message.metrics?.length) {
-      obj.metrics = message.metrics;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<HealthRequest>, I>>(base?: I): HealthRequest {
@@ -1587,36 +1307,6 @@ export const HealthCursor: MessageFns<HealthCursor> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): HealthCursor {
-    return {
-      run: isSet(object.run) ? globalThis.Number(object.run) : 0,
-      points: isSet(object.points) ? globalThis.Number(object.points) : 0,
-      leaderChanges: isSet(object.leader_changes) ? globalThis.Number(object.leader_changes) : 0,
-      stalls: isSet(object.stalls) ? globalThis.Number(object.stalls) : 0,
-      events: isSet(object.events) ? globalThis.Number(object.events) : 0,
-    };
-  },
-
-  toJSON(message: HealthCursor): unknown {
-    const obj: any = {};
-    if (message.run !== 0) {
-      obj.run = floatToJson(message.run);
-    }
-    if (message.points !== 0) {
-      obj.points = floatToJson(message.points);
-    }
-    if (message.leaderChanges !== 0) {
-      obj.leader_changes = floatToJson(message.leaderChanges);
-    }
-    if (message.stalls !== 0) {
-      obj.stalls = floatToJson(message.stalls);
-    }
-    if (message.events !== 0) {
-      obj.events = floatToJson(message.events);
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<HealthCursor>, I>>(base?: I): HealthCursor {
@@ -1884,94 +1574,6 @@ export const HealthResponse: MessageFns<HealthResponse> = {
     }
   },
 
-  fromJSON(object: any): HealthResponse {
-    return {
-      header: isSet(object.header) ? ResponseHeader.fromJSON(object.header) : undefined,
-      now: isSet(object.now) ? globalThis.Number(object.now) : 0,
-      heartbeatIntervalMs: isSet(object.heartbeat_interval_ms) ? globalThis.Number(object.heartbeat_interval_ms) : 0,
-      hasAutoCompaction: isSet(object.has_auto_compaction) ? globalThis.Boolean(object.has_auto_compaction) : false,
-      history: globalThis.Array.isArray(object?.history)
-        ? object.history.map((e: any) => HistoryPoint.fromJSON(e))
-        : [],
-      leaderChanges: globalThis.Array.isArray(object?.leader_changes)
-        ? object.leader_changes.map((e: any) => LeaderChange.fromJSON(e))
-        : [],
-      stalls: globalThis.Array.isArray(object?.stalls) ? object.stalls.map((e: any) => Stall.fromJSON(e)) : [],
-      links: globalThis.Array.isArray(object?.links) ? object.links.map((e: any) => PeerLink.fromJSON(e)) : [],
-      certificates: globalThis.Array.isArray(object?.certificates)
-        ? object.certificates.map((e: any) => CertificateFile.fromJSON(e))
-        : [],
-      walWaitMs: isSet(object.wal_wait_ms) ? globalThis.Number(object.wal_wait_ms) : 0,
-      spaceSummary: isSet(object.space_summary) ? globalThis.String(object.space_summary) : "",
-      minutesUntilFull: isSet(object.minutes_until_full) ? globalThis.Number(object.minutes_until_full) : undefined,
-      shortage: isSet(object.shortage) ? Shortage.fromJSON(object.shortage) : undefined,
-      metrics: isSet(object.metrics) ? globalThis.String(object.metrics) : "",
-      events: globalThis.Array.isArray(object?.events) ? object.events.map((e: any) => MemberEvent.fromJSON(e)) : [],
-      cursor: isSet(object.cursor) ? HealthCursor.fromJSON(object.cursor) : undefined,
-      isIncremental: isSet(object.is_incremental) ? globalThis.Boolean(object.is_incremental) : false,
-      limits: isSet(object.limits) ? Limits.fromJSON(object.limits) : undefined,
-    };
-  },
-
-  toJSON(message: HealthResponse): unknown {
-    const obj: any = {};
-    if (message.header !== undefined) {
-      obj.header = ResponseHeader.toJSON(message.header);
-    }
-    if (message.now !== 0) {
-      obj.now = floatToJson(message.now);
-    }
-    if (message.heartbeatIntervalMs !== 0) {
-      obj.heartbeat_interval_ms = floatToJson(message.heartbeatIntervalMs);
-    }
-    if (message.hasAutoCompaction !== false) {
-      obj.has_auto_compaction = message.hasAutoCompaction;
-    }
-    if (message.history?.length) {
-      obj.history = message.history.map((e) => HistoryPoint.toJSON(e));
-    }
-    if (message.leaderChanges?.length) {
-      obj.leader_changes = message.leaderChanges.map((e) => LeaderChange.toJSON(e));
-    }
-    if (message.stalls?.length) {
-      obj.stalls = message.stalls.map((e) => Stall.toJSON(e));
-    }
-    if (message.links?.length) {
-      obj.links = message.links.map((e) => PeerLink.toJSON(e));
-    }
-    if (message.certificates?.length) {
-      obj.certificates = message.certificates.map((e) => CertificateFile.toJSON(e));
-    }
-    if (message.walWaitMs !== 0) {
-      obj.wal_wait_ms = floatToJson(message.walWaitMs);
-    }
-    if (message.spaceSummary !== "") {
-      obj.space_summary = message.spaceSummary;
-    }
-    if (message.minutesUntilFull !== undefined) {
-      obj.minutes_until_full = floatToJson(message.minutesUntilFull);
-    }
-    if (message.shortage !== undefined) {
-      obj.shortage = Shortage.toJSON(message.shortage);
-    }
-    if (message.metrics !== "") {
-      obj.metrics = message.metrics;
-    }
-    if (message.events?.length) {
-      obj.events = message.events.map((e) => MemberEvent.toJSON(e));
-    }
-    if (message.cursor !== undefined) {
-      obj.cursor = HealthCursor.toJSON(message.cursor);
-    }
-    if (message.isIncremental !== false) {
-      obj.is_incremental = message.isIncremental;
-    }
-    if (message.limits !== undefined) {
-      obj.limits = Limits.toJSON(message.limits);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<HealthResponse>, I>>(base?: I): HealthResponse {
     return HealthResponse.fromPartial(base ?? ({} as any));
   },
@@ -2105,40 +1707,6 @@ export const MemberEvent: MessageFns<MemberEvent> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): MemberEvent {
-    return {
-      sequence: isSet(object.sequence) ? globalThis.Number(object.sequence) : 0,
-      at: isSet(object.at) ? globalThis.Number(object.at) : 0,
-      kind: isSet(object.kind) ? globalThis.String(object.kind) : "",
-      level: isSet(object.level) ? globalThis.String(object.level) : "",
-      summary: isSet(object.summary) ? globalThis.String(object.summary) : "",
-      key: isSet(object.key) ? globalThis.String(object.key) : "",
-    };
-  },
-
-  toJSON(message: MemberEvent): unknown {
-    const obj: any = {};
-    if (message.sequence !== 0) {
-      obj.sequence = floatToJson(message.sequence);
-    }
-    if (message.at !== 0) {
-      obj.at = floatToJson(message.at);
-    }
-    if (message.kind !== "") {
-      obj.kind = message.kind;
-    }
-    if (message.level !== "") {
-      obj.level = message.level;
-    }
-    if (message.summary !== "") {
-      obj.summary = message.summary;
-    }
-    if (message.key !== "") {
-      obj.key = message.key;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<MemberEvent>, I>>(base?: I): MemberEvent {
@@ -2455,104 +2023,6 @@ export const HistoryPoint: MessageFns<HistoryPoint> = {
     }
   },
 
-  fromJSON(object: any): HistoryPoint {
-    return {
-      at: isSet(object.at) ? globalThis.Number(object.at) : 0,
-      seconds: isSet(object.seconds) ? globalThis.Number(object.seconds) : 0,
-      reads: isSet(object.reads) ? globalThis.Number(object.reads) : 0,
-      writes: isSet(object.writes) ? globalThis.Number(object.writes) : 0,
-      errors: isSet(object.errors) ? globalThis.Number(object.errors) : 0,
-      receivedBytes: isSet(object.received_bytes) ? globalThis.Number(object.received_bytes) : 0,
-      sentBytes: isSet(object.sent_bytes) ? globalThis.Number(object.sent_bytes) : 0,
-      latencyMeanMs: isSet(object.latency_mean_ms) ? globalThis.Number(object.latency_mean_ms) : undefined,
-      latencyP99Ms: isSet(object.latency_p99_ms) ? globalThis.Number(object.latency_p99_ms) : undefined,
-      fsyncs: isSet(object.fsyncs) ? globalThis.Number(object.fsyncs) : 0,
-      slowFsyncs: isSet(object.slow_fsyncs) ? globalThis.Number(object.slow_fsyncs) : 0,
-      fsyncMeanMs: isSet(object.fsync_mean_ms) ? globalThis.Number(object.fsync_mean_ms) : undefined,
-      fsyncP99Ms: isSet(object.fsync_p99_ms) ? globalThis.Number(object.fsync_p99_ms) : undefined,
-      cpuMs: isSet(object.cpu_ms) ? globalThis.Number(object.cpu_ms) : undefined,
-      cpuWaitMs: isSet(object.cpu_wait_ms) ? globalThis.Number(object.cpu_wait_ms) : undefined,
-      residentBytes: isSet(object.resident_bytes) ? globalThis.Number(object.resident_bytes) : undefined,
-      dbBytes: isSet(object.db_bytes) ? globalThis.Number(object.db_bytes) : 0,
-      dbBytesInUse: isSet(object.db_bytes_in_use) ? globalThis.Number(object.db_bytes_in_use) : 0,
-      keys: isSet(object.keys) ? globalThis.Number(object.keys) : 0,
-      watchers: isSet(object.watchers) ? globalThis.Number(object.watchers) : 0,
-      memoryWaiters: isSet(object.memory_waiters) ? globalThis.Number(object.memory_waiters) : undefined,
-      evictions: isSet(object.evictions) ? globalThis.Number(object.evictions) : undefined,
-    };
-  },
-
-  toJSON(message: HistoryPoint): unknown {
-    const obj: any = {};
-    if (message.at !== 0) {
-      obj.at = floatToJson(message.at);
-    }
-    if (message.seconds !== 0) {
-      obj.seconds = floatToJson(message.seconds);
-    }
-    if (message.reads !== 0) {
-      obj.reads = floatToJson(message.reads);
-    }
-    if (message.writes !== 0) {
-      obj.writes = floatToJson(message.writes);
-    }
-    if (message.errors !== 0) {
-      obj.errors = floatToJson(message.errors);
-    }
-    if (message.receivedBytes !== 0) {
-      obj.received_bytes = floatToJson(message.receivedBytes);
-    }
-    if (message.sentBytes !== 0) {
-      obj.sent_bytes = floatToJson(message.sentBytes);
-    }
-    if (message.latencyMeanMs !== undefined) {
-      obj.latency_mean_ms = floatToJson(message.latencyMeanMs);
-    }
-    if (message.latencyP99Ms !== undefined) {
-      obj.latency_p99_ms = floatToJson(message.latencyP99Ms);
-    }
-    if (message.fsyncs !== 0) {
-      obj.fsyncs = floatToJson(message.fsyncs);
-    }
-    if (message.slowFsyncs !== 0) {
-      obj.slow_fsyncs = floatToJson(message.slowFsyncs);
-    }
-    if (message.fsyncMeanMs !== undefined) {
-      obj.fsync_mean_ms = floatToJson(message.fsyncMeanMs);
-    }
-    if (message.fsyncP99Ms !== undefined) {
-      obj.fsync_p99_ms = floatToJson(message.fsyncP99Ms);
-    }
-    if (message.cpuMs !== undefined) {
-      obj.cpu_ms = floatToJson(message.cpuMs);
-    }
-    if (message.cpuWaitMs !== undefined) {
-      obj.cpu_wait_ms = floatToJson(message.cpuWaitMs);
-    }
-    if (message.residentBytes !== undefined) {
-      obj.resident_bytes = floatToJson(message.residentBytes);
-    }
-    if (message.dbBytes !== 0) {
-      obj.db_bytes = floatToJson(message.dbBytes);
-    }
-    if (message.dbBytesInUse !== 0) {
-      obj.db_bytes_in_use = floatToJson(message.dbBytesInUse);
-    }
-    if (message.keys !== 0) {
-      obj.keys = floatToJson(message.keys);
-    }
-    if (message.watchers !== 0) {
-      obj.watchers = floatToJson(message.watchers);
-    }
-    if (message.memoryWaiters !== undefined) {
-      obj.memory_waiters = floatToJson(message.memoryWaiters);
-    }
-    if (message.evictions !== undefined) {
-      obj.evictions = floatToJson(message.evictions);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<HistoryPoint>, I>>(base?: I): HistoryPoint {
     return HistoryPoint.fromPartial(base ?? ({} as any));
   },
@@ -2651,28 +2121,6 @@ export const LeaderChange: MessageFns<LeaderChange> = {
     }
   },
 
-  fromJSON(object: any): LeaderChange {
-    return {
-      at: isSet(object.at) ? globalThis.Number(object.at) : 0,
-      from: isSet(object.from) ? globalThis.String(object.from) : "",
-      to: isSet(object.to) ? globalThis.String(object.to) : "",
-    };
-  },
-
-  toJSON(message: LeaderChange): unknown {
-    const obj: any = {};
-    if (message.at !== 0) {
-      obj.at = floatToJson(message.at);
-    }
-    if (message.from !== "") {
-      obj.from = message.from;
-    }
-    if (message.to !== "") {
-      obj.to = message.to;
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<LeaderChange>, I>>(base?: I): LeaderChange {
     return LeaderChange.fromPartial(base ?? ({} as any));
   },
@@ -2761,32 +2209,6 @@ export const Stall: MessageFns<Stall> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): Stall {
-    return {
-      at: isSet(object.at) ? globalThis.Number(object.at) : 0,
-      durationMs: isSet(object.duration_ms) ? globalThis.Number(object.duration_ms) : 0,
-      cpuMs: isSet(object.cpu_ms) ? globalThis.Number(object.cpu_ms) : 0,
-      cause: isSet(object.cause) ? globalThis.String(object.cause) : "",
-    };
-  },
-
-  toJSON(message: Stall): unknown {
-    const obj: any = {};
-    if (message.at !== 0) {
-      obj.at = floatToJson(message.at);
-    }
-    if (message.durationMs !== 0) {
-      obj.duration_ms = floatToJson(message.durationMs);
-    }
-    if (message.cpuMs !== 0) {
-      obj.cpu_ms = floatToJson(message.cpuMs);
-    }
-    if (message.cause !== "") {
-      obj.cause = message.cause;
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<Stall>, I>>(base?: I): Stall {
@@ -2883,30 +2305,6 @@ export const PeerLink: MessageFns<PeerLink> = {
     }
   },
 
-  fromJSON(object: any): PeerLink {
-    return {
-      peer: isSet(object.peer) ? globalThis.String(object.peer) : "",
-      isActive: isSet(object.is_active) ? globalThis.Boolean(object.is_active) : false,
-      roundTripsMs: globalThis.Array.isArray(object?.round_trips_ms)
-        ? object.round_trips_ms.map((e: any) => globalThis.Number(e))
-        : [],
-    };
-  },
-
-  toJSON(message: PeerLink): unknown {
-    const obj: any = {};
-    if (message.peer !== "") {
-      obj.peer = message.peer;
-    }
-    if (message.isActive !== false) {
-      obj.is_active = message.isActive;
-    }
-    if (message.roundTripsMs?.length) {
-      obj.round_trips_ms = message.roundTripsMs.map((e) => floatToJson(e));
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<PeerLink>, I>>(base?: I): PeerLink {
     return PeerLink.fromPartial(base ?? ({} as any));
   },
@@ -2997,32 +2395,6 @@ export const CertificateFile: MessageFns<CertificateFile> = {
     }
   },
 
-  fromJSON(object: any): CertificateFile {
-    return {
-      flag: isSet(object.flag) ? globalThis.String(object.flag) : "",
-      path: isSet(object.path) ? globalThis.String(object.path) : "",
-      subject: isSet(object.subject) ? globalThis.String(object.subject) : "",
-      notAfter: isSet(object.not_after) ? globalThis.Number(object.not_after) : 0,
-    };
-  },
-
-  toJSON(message: CertificateFile): unknown {
-    const obj: any = {};
-    if (message.flag !== "") {
-      obj.flag = message.flag;
-    }
-    if (message.path !== "") {
-      obj.path = message.path;
-    }
-    if (message.subject !== "") {
-      obj.subject = message.subject;
-    }
-    if (message.notAfter !== 0) {
-      obj.not_after = floatToJson(message.notAfter);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<CertificateFile>, I>>(base?: I): CertificateFile {
     return CertificateFile.fromPartial(base ?? ({} as any));
   },
@@ -3079,18 +2451,6 @@ export const HeatRequest: MessageFns<HeatRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): HeatRequest {
-    return { minutes: isSet(object.minutes) ? globalThis.Number(object.minutes) : 0 };
-  },
-
-  toJSON(message: HeatRequest): unknown {
-    const obj: any = {};
-    if (message.minutes !== 0) {
-      obj.minutes = Math.round(message.minutes);
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<HeatRequest>, I>>(base?: I): HeatRequest {
@@ -3157,24 +2517,6 @@ export const HeatResponse: MessageFns<HeatResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): HeatResponse {
-    return {
-      header: isSet(object.header) ? ResponseHeader.fromJSON(object.header) : undefined,
-      minutes: globalThis.Array.isArray(object?.minutes) ? object.minutes.map((e: any) => HeatMinute.fromJSON(e)) : [],
-    };
-  },
-
-  toJSON(message: HeatResponse): unknown {
-    const obj: any = {};
-    if (message.header !== undefined) {
-      obj.header = ResponseHeader.toJSON(message.header);
-    }
-    if (message.minutes?.length) {
-      obj.minutes = message.minutes.map((e) => HeatMinute.toJSON(e));
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<HeatResponse>, I>>(base?: I): HeatResponse {
@@ -3257,28 +2599,6 @@ export const HeatMinute: MessageFns<HeatMinute> = {
     }
   },
 
-  fromJSON(object: any): HeatMinute {
-    return {
-      start: isSet(object.start) ? globalThis.Number(object.start) : 0,
-      total: isSet(object.total) ? Totals.fromJSON(object.total) : undefined,
-      prefixes: globalThis.Array.isArray(object?.prefixes) ? object.prefixes.map((e: any) => LoadRow.fromJSON(e)) : [],
-    };
-  },
-
-  toJSON(message: HeatMinute): unknown {
-    const obj: any = {};
-    if (message.start !== 0) {
-      obj.start = floatToJson(message.start);
-    }
-    if (message.total !== undefined) {
-      obj.total = Totals.toJSON(message.total);
-    }
-    if (message.prefixes?.length) {
-      obj.prefixes = message.prefixes.map((e) => LoadRow.toJSON(e));
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<HeatMinute>, I>>(base?: I): HeatMinute {
     return HeatMinute.fromPartial(base ?? ({} as any));
   },
@@ -3293,35 +2613,6 @@ export const HeatMinute: MessageFns<HeatMinute> = {
   },
 };
 
-function bytesFromBase64(b64: string): Uint8Array {
-  if ((globalThis as any).Buffer) {
-    return Uint8Array.from((globalThis as any).Buffer.from(b64, "base64"));
-  } else {
-    const bin = globalThis.atob(b64);
-    const arr = new Uint8Array(bin.length);
-    for (let i = 0; i < bin.length; ++i) {
-      arr[i] = bin.charCodeAt(i);
-    }
-    return arr;
-  }
-}
-
-function base64FromBytes(arr: Uint8Array): string {
-  if ((globalThis as any).Buffer) {
-    return (globalThis as any).Buffer.from(arr).toString("base64");
-  } else {
-    const bin: string[] = [];
-    arr.forEach((byte) => {
-      bin.push(globalThis.String.fromCharCode(byte));
-    });
-    return globalThis.btoa(bin.join(""));
-  }
-}
-
-function floatToJson(value: number | null | undefined): number | string | null | undefined {
-  return typeof value === "number" && !globalThis.Number.isFinite(value) ? globalThis.String(value) : value;
-}
-
 type Builtin = Date | Function | Uint8Array | string | number | boolean | bigint | undefined;
 
 export type DeepPartial<T> = T extends bigint ? string | number | bigint
@@ -3334,15 +2625,9 @@ type KeysOfUnion<T> = T extends T ? keyof T : never;
 export type Exact<P, I extends P> = P extends Builtin ? P
   : P & { [K in keyof P]: Exact<P[K], I[K]> } & { [K in Exclude<keyof I, KeysOfUnion<P>>]: never };
 
-function isSet(value: any): boolean {
-  return value !== null && value !== undefined;
-}
-
 export interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  fromJSON(object: any): T;
-  toJSON(message: T): unknown;
   create<I extends Exact<DeepPartial<T>, I>>(base?: I): T;
   fromPartial<I extends Exact<DeepPartial<T>, I>>(object: I): T;
 }

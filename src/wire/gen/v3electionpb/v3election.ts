@@ -128,28 +128,6 @@ export const CampaignRequest: MessageFns<CampaignRequest> = {
     }
   },
 
-  fromJSON(object: any): CampaignRequest {
-    return {
-      name: isSet(object.name) ? bytesFromBase64(object.name) : new Uint8Array(0),
-      lease: isSet(object.lease) ? BigInt(object.lease) : 0n,
-      value: isSet(object.value) ? bytesFromBase64(object.value) : new Uint8Array(0),
-    };
-  },
-
-  toJSON(message: CampaignRequest): unknown {
-    const obj: any = {};
-    if (message.name.length !== 0) {
-      obj.name = base64FromBytes(message.name);
-    }
-    if (message.lease !== 0n) {
-      obj.lease = message.lease.toString();
-    }
-    if (message.value.length !== 0) {
-      obj.value = base64FromBytes(message.value);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<CampaignRequest>, I>>(base?: I): CampaignRequest {
     return CampaignRequest.fromPartial(base ?? ({} as any));
   },
@@ -216,24 +194,6 @@ export const CampaignResponse: MessageFns<CampaignResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): CampaignResponse {
-    return {
-      header: isSet(object.header) ? ResponseHeader.fromJSON(object.header) : undefined,
-      leader: isSet(object.leader) ? LeaderKey.fromJSON(object.leader) : undefined,
-    };
-  },
-
-  toJSON(message: CampaignResponse): unknown {
-    const obj: any = {};
-    if (message.header !== undefined) {
-      obj.header = ResponseHeader.toJSON(message.header);
-    }
-    if (message.leader !== undefined) {
-      obj.leader = LeaderKey.toJSON(message.leader);
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<CampaignResponse>, I>>(base?: I): CampaignResponse {
@@ -335,32 +295,6 @@ export const LeaderKey: MessageFns<LeaderKey> = {
     }
   },
 
-  fromJSON(object: any): LeaderKey {
-    return {
-      name: isSet(object.name) ? bytesFromBase64(object.name) : new Uint8Array(0),
-      key: isSet(object.key) ? bytesFromBase64(object.key) : new Uint8Array(0),
-      rev: isSet(object.rev) ? BigInt(object.rev) : 0n,
-      lease: isSet(object.lease) ? BigInt(object.lease) : 0n,
-    };
-  },
-
-  toJSON(message: LeaderKey): unknown {
-    const obj: any = {};
-    if (message.name.length !== 0) {
-      obj.name = base64FromBytes(message.name);
-    }
-    if (message.key.length !== 0) {
-      obj.key = base64FromBytes(message.key);
-    }
-    if (message.rev !== 0n) {
-      obj.rev = message.rev.toString();
-    }
-    if (message.lease !== 0n) {
-      obj.lease = message.lease.toString();
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<LeaderKey>, I>>(base?: I): LeaderKey {
     return LeaderKey.fromPartial(base ?? ({} as any));
   },
@@ -417,18 +351,6 @@ export const LeaderRequest: MessageFns<LeaderRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): LeaderRequest {
-    return { name: isSet(object.name) ? bytesFromBase64(object.name) : new Uint8Array(0) };
-  },
-
-  toJSON(message: LeaderRequest): unknown {
-    const obj: any = {};
-    if (message.name.length !== 0) {
-      obj.name = base64FromBytes(message.name);
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<LeaderRequest>, I>>(base?: I): LeaderRequest {
@@ -497,24 +419,6 @@ export const LeaderResponse: MessageFns<LeaderResponse> = {
     }
   },
 
-  fromJSON(object: any): LeaderResponse {
-    return {
-      header: isSet(object.header) ? ResponseHeader.fromJSON(object.header) : undefined,
-      kv: isSet(object.kv) ? KeyValue.fromJSON(object.kv) : undefined,
-    };
-  },
-
-  toJSON(message: LeaderResponse): unknown {
-    const obj: any = {};
-    if (message.header !== undefined) {
-      obj.header = ResponseHeader.toJSON(message.header);
-    }
-    if (message.kv !== undefined) {
-      obj.kv = KeyValue.toJSON(message.kv);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<LeaderResponse>, I>>(base?: I): LeaderResponse {
     return LeaderResponse.fromPartial(base ?? ({} as any));
   },
@@ -573,18 +477,6 @@ export const ResignRequest: MessageFns<ResignRequest> = {
     }
   },
 
-  fromJSON(object: any): ResignRequest {
-    return { leader: isSet(object.leader) ? LeaderKey.fromJSON(object.leader) : undefined };
-  },
-
-  toJSON(message: ResignRequest): unknown {
-    const obj: any = {};
-    if (message.leader !== undefined) {
-      obj.leader = LeaderKey.toJSON(message.leader);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<ResignRequest>, I>>(base?: I): ResignRequest {
     return ResignRequest.fromPartial(base ?? ({} as any));
   },
@@ -640,18 +532,6 @@ export const ResignResponse: MessageFns<ResignResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  fromJSON(object: any): ResignResponse {
-    return { header: isSet(object.header) ? ResponseHeader.fromJSON(object.header) : undefined };
-  },
-
-  toJSON(message: ResignResponse): unknown {
-    const obj: any = {};
-    if (message.header !== undefined) {
-      obj.header = ResponseHeader.toJSON(message.header);
-    }
-    return obj;
   },
 
   create<I extends Exact<DeepPartial<ResignResponse>, I>>(base?: I): ResignResponse {
@@ -722,24 +602,6 @@ export const ProclaimRequest: MessageFns<ProclaimRequest> = {
     }
   },
 
-  fromJSON(object: any): ProclaimRequest {
-    return {
-      leader: isSet(object.leader) ? LeaderKey.fromJSON(object.leader) : undefined,
-      value: isSet(object.value) ? bytesFromBase64(object.value) : new Uint8Array(0),
-    };
-  },
-
-  toJSON(message: ProclaimRequest): unknown {
-    const obj: any = {};
-    if (message.leader !== undefined) {
-      obj.leader = LeaderKey.toJSON(message.leader);
-    }
-    if (message.value.length !== 0) {
-      obj.value = base64FromBytes(message.value);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<ProclaimRequest>, I>>(base?: I): ProclaimRequest {
     return ProclaimRequest.fromPartial(base ?? ({} as any));
   },
@@ -798,18 +660,6 @@ export const ProclaimResponse: MessageFns<ProclaimResponse> = {
     }
   },
 
-  fromJSON(object: any): ProclaimResponse {
-    return { header: isSet(object.header) ? ResponseHeader.fromJSON(object.header) : undefined };
-  },
-
-  toJSON(message: ProclaimResponse): unknown {
-    const obj: any = {};
-    if (message.header !== undefined) {
-      obj.header = ResponseHeader.toJSON(message.header);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<ProclaimResponse>, I>>(base?: I): ProclaimResponse {
     return ProclaimResponse.fromPartial(base ?? ({} as any));
   },
@@ -821,31 +671,6 @@ export const ProclaimResponse: MessageFns<ProclaimResponse> = {
     return message;
   },
 };
-
-function bytesFromBase64(b64: string): Uint8Array {
-  if ((globalThis as any).Buffer) {
-    return Uint8Array.from((globalThis as any).Buffer.from(b64, "base64"));
-  } else {
-    const bin = globalThis.atob(b64);
-    const arr = new Uint8Array(bin.length);
-    for (let i = 0; i < bin.length; ++i) {
-      arr[i] = bin.charCodeAt(i);
-    }
-    return arr;
-  }
-}
-
-function base64FromBytes(arr: Uint8Array): string {
-  if ((globalThis as any).Buffer) {
-    return (globalThis as any).Buffer.from(arr).toString("base64");
-  } else {
-    const bin: string[] = [];
-    arr.forEach((byte) => {
-      bin.push(globalThis.String.fromCharCode(byte));
-    });
-    return globalThis.btoa(bin.join(""));
-  }
-}
 
 type Builtin = Date | Function | Uint8Array | string | number | boolean | bigint | undefined;
 
@@ -859,15 +684,9 @@ type KeysOfUnion<T> = T extends T ? keyof T : never;
 export type Exact<P, I extends P> = P extends Builtin ? P
   : P & { [K in keyof P]: Exact<P[K], I[K]> } & { [K in Exclude<keyof I, KeysOfUnion<P>>]: never };
 
-function isSet(value: any): boolean {
-  return value !== null && value !== undefined;
-}
-
 export interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  fromJSON(object: any): T;
-  toJSON(message: T): unknown;
   create<I extends Exact<DeepPartial<T>, I>>(base?: I): T;
   fromPartial<I extends Exact<DeepPartial<T>, I>>(object: I): T;
 }

@@ -93,24 +93,6 @@ export const LockRequest: MessageFns<LockRequest> = {
     }
   },
 
-  fromJSON(object: any): LockRequest {
-    return {
-      name: isSet(object.name) ? bytesFromBase64(object.name) : new Uint8Array(0),
-      lease: isSet(object.lease) ? BigInt(object.lease) : 0n,
-    };
-  },
-
-  toJSON(message: LockRequest): unknown {
-    const obj: any = {};
-    if (message.name.length !== 0) {
-      obj.name = base64FromBytes(message.name);
-    }
-    if (message.lease !== 0n) {
-      obj.lease = message.lease.toString();
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<LockRequest>, I>>(base?: I): LockRequest {
     return LockRequest.fromPartial(base ?? ({} as any));
   },
@@ -178,24 +160,6 @@ export const LockResponse: MessageFns<LockResponse> = {
     }
   },
 
-  fromJSON(object: any): LockResponse {
-    return {
-      header: isSet(object.header) ? ResponseHeader.fromJSON(object.header) : undefined,
-      key: isSet(object.key) ? bytesFromBase64(object.key) : new Uint8Array(0),
-    };
-  },
-
-  toJSON(message: LockResponse): unknown {
-    const obj: any = {};
-    if (message.header !== undefined) {
-      obj.header = ResponseHeader.toJSON(message.header);
-    }
-    if (message.key.length !== 0) {
-      obj.key = base64FromBytes(message.key);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<LockResponse>, I>>(base?: I): LockResponse {
     return LockResponse.fromPartial(base ?? ({} as any));
   },
@@ -254,18 +218,6 @@ export const UnlockRequest: MessageFns<UnlockRequest> = {
     }
   },
 
-  fromJSON(object: any): UnlockRequest {
-    return { key: isSet(object.key) ? bytesFromBase64(object.key) : new Uint8Array(0) };
-  },
-
-  toJSON(message: UnlockRequest): unknown {
-    const obj: any = {};
-    if (message.key.length !== 0) {
-      obj.key = base64FromBytes(message.key);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<UnlockRequest>, I>>(base?: I): UnlockRequest {
     return UnlockRequest.fromPartial(base ?? ({} as any));
   },
@@ -321,18 +273,6 @@ export const UnlockResponse: MessageFns<UnlockResponse> = {
     }
   },
 
-  fromJSON(object: any): UnlockResponse {
-    return { header: isSet(object.header) ? ResponseHeader.fromJSON(object.header) : undefined };
-  },
-
-  toJSON(message: UnlockResponse): unknown {
-    const obj: any = {};
-    if (message.header !== undefined) {
-      obj.header = ResponseHeader.toJSON(message.header);
-    }
-    return obj;
-  },
-
   create<I extends Exact<DeepPartial<UnlockResponse>, I>>(base?: I): UnlockResponse {
     return UnlockResponse.fromPartial(base ?? ({} as any));
   },
@@ -344,31 +284,6 @@ export const UnlockResponse: MessageFns<UnlockResponse> = {
     return message;
   },
 };
-
-function bytesFromBase64(b64: string): Uint8Array {
-  if ((globalThis as any).Buffer) {
-    return Uint8Array.from((globalThis as any).Buffer.from(b64, "base64"));
-  } else {
-    const bin = globalThis.atob(b64);
-    const arr = new Uint8Array(bin.length);
-    for (let i = 0; i < bin.length; ++i) {
-      arr[i] = bin.charCodeAt(i);
-    }
-    return arr;
-  }
-}
-
-function base64FromBytes(arr: Uint8Array): string {
-  if ((globalThis as any).Buffer) {
-    return (globalThis as any).Buffer.from(arr).toString("base64");
-  } else {
-    const bin: string[] = [];
-    arr.forEach((byte) => {
-      bin.push(globalThis.String.fromCharCode(byte));
-    });
-    return globalThis.btoa(bin.join(""));
-  }
-}
 
 type Builtin = Date | Function | Uint8Array | string | number | boolean | bigint | undefined;
 
@@ -382,15 +297,9 @@ type KeysOfUnion<T> = T extends T ? keyof T : never;
 export type Exact<P, I extends P> = P extends Builtin ? P
   : P & { [K in keyof P]: Exact<P[K], I[K]> } & { [K in Exclude<keyof I, KeysOfUnion<P>>]: never };
 
-function isSet(value: any): boolean {
-  return value !== null && value !== undefined;
-}
-
 export interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  fromJSON(object: any): T;
-  toJSON(message: T): unknown;
   create<I extends Exact<DeepPartial<T>, I>>(base?: I): T;
   fromPartial<I extends Exact<DeepPartial<T>, I>>(object: I): T;
 }
