@@ -1,4 +1,7 @@
-/** Makes untrusted text safe for a terminal. */
+/**
+ * Makes untrusted text of several lines, such as JSON, YAML or a report, safe for a terminal. For a name that must stay on one
+ * line and be distinguishable from a similar one, use printable-text.ts.
+ */
 
 /** Control characters except tab and line feed, bidirectional controls, line separators, the byte-order mark, lone surrogates. */
 const unsafe = /(?![\t\n])[\p{Cc}\p{Bidi_Control}\p{Surrogate}\u2028\u2029\ufeff]/gu;
