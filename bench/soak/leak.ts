@@ -21,14 +21,24 @@ export const periods = 8;
 const standardErrors = 5;
 /** V8's compiler still allocates this much after a short warm-up. From about a million operations on, it has no effect. */
 const allowedBytes = 2 ** 20;
+/**
+ * How far the native memory of a member with peers moves without a leak. It changes in steps of about 1 MiB when a peer is killed
+ * or catches up, because a TLS socket keeps its largest send buffer until it closes. A level lasts for many samples, so the error
+ * of the fit misses this noise. Measured on Node.js 26: 19 to 24 MiB in two hours with 35 kills, and 21 to 27 MiB in 22 minutes
+ * with 52 kills on a saturated machine.
+ */
+export const peerNoiseBytes = 6 * 2 ** 20;
+/** A line that is fitted to values within a range rises by at most this multiple of the range. */
+const risePerRange = 1.5;
 
 /**
  * Fits a line to the lowest sample of each period, because work in flight only adds memory, and because neighbouring samples
  * are correlated, which would understate the noise.
  *
  * @param samples - after the warm-up; at least one for each period.
+ * @param knownNoiseBytes - how far the level is known to move without a leak.
  */
-export function growthOf(samples: readonly MemorySample[]): Growth {
+export function growthOf(samples: readonly MemorySample[], knownNoiseBytes = 0): Growth {
   const startOf = (period: number): number => Math.floor((period * samples.length) / periods);
   const lowest = Array.from({ length: periods }, (_, period) =>
     samples.slice(startOf(period), startOf(period + 1)).reduce((one, other) => (other.bytes < one.bytes ? other : one)),
@@ -37,7 +47,7 @@ export function growthOf(samples: readonly MemorySample[]): Growth {
   const span = samples[samples.length - 1].operations - samples[0].operations;
   // Growth in steps inflates the error of the fit, but not the usual change between two samples.
   const change = median(samples.slice(1).map(({ bytes }, at) => Math.abs(bytes - samples[at].bytes)));
-  const noise = standardErrors * Math.min(error, change / span);
+  const noise = Math.max(standardErrors * Math.min(error, change / span), (risePerRange * knownNoiseBytes) / span);
   const limit = Math.max(1, allowedBytes / span);
   return { growth: slope, noise, limit, isLeak: slope >= Math.max(limit, noise) };
 }

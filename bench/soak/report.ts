@@ -1,5 +1,5 @@
 /** Prints the samples of a soak run and evaluates their growth. */
-import { growthOf, periods } from "./leak.ts";
+import { growthOf, peerNoiseBytes, periods } from "./leak.ts";
 import type { Measured } from "./load.ts";
 import type { ProcessSample, SoakProcess } from "./process.ts";
 import { growsBeyond, trendOf, type GrowthLimit } from "./trend.ts";
@@ -98,7 +98,8 @@ export function checkLiveMemory(rows: readonly Row[], processes: readonly SoakPr
         operations: counts[index],
         bytes: row.processes[number][part],
       }));
-      const { growth, noise, limit, isLeak } = growthOf(samples);
+      const hasPeers = number === 0 && processes.length > 2;
+      const { growth, noise, limit, isLeak } = growthOf(samples, part === "native" && hasPeers ? peerNoiseBytes : 0);
       const cells = [growth, noise, limit].map((figure) => figure.toFixed(2).padStart(12));
       console.log(`${`${name} ${part}`.padEnd(26)}${cells.join("")}${isLeak ? "  GROWS" : ""}`);
       if (isLeak) leaks.push(`${name} ${part} memory`);
