@@ -69,6 +69,7 @@ export const nightlyFiles: readonly string[] = [
   "test/control-plane/undelete.test.ts",
   // test/interop/stalled-disk.test.ts
   "test/control-plane/stalled-disk.test.ts",
+  "test/interop/stalled-follower.test.ts",
 ];
 
 export const isSample = process.env["QUORATE_SAMPLE"] === "1";
