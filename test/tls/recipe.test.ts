@@ -10,14 +10,16 @@ const title = `the guide's recipe${certificatesMissing === undefined ? "" : ` (s
 
 describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * defaultTimeoutMs }, () => {
   let folder: string;
+  let cwd: string;
   let member: TlsMember;
 
   beforeAll(async () => {
     folder = temporaryFolder();
     const guide = readFileSync(join(root, "docs", "operations", "tls.md"), "utf8");
-    const recipe = /\n## Create certificates\n.*?\n```bash\n(.*?)\n```/s.exec(guide)?.[1] ?? "exit 1";
-    const result = runSync("bash", ["-eu", "-c", recipe], { cwd: folder });
+    const recipe = [...guide.matchAll(/```bash\n(.*?)```/gs)].map(([, script]) => script).join("");
+    const result = runSync("bash", ["-eu", "-o", "pipefail", "-c", recipe], { cwd: folder });
     expect(result.code, result.stderr).toBe(0);
+    cwd = join(folder, "m1");
     const flags = [
       "--peer-key-file=peer.key",
       "--peer-cert-file=peer.cert",
@@ -28,7 +30,7 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * default
       "--client-cert-auth=true",
       "--trusted-ca-file=etcd.ca",
     ];
-    member = await TlsMember.start({ folder, cwd: folder, peerScheme: "https", flags });
+    member = await TlsMember.start({ folder, cwd, peerScheme: "https", flags });
   });
 
   afterAll(async () => {
@@ -38,10 +40,11 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * default
 
   test.each([
     ["the guide's example", "server.crt", "server.key", "ca.crt"],
+    ["the operator", "client.crt", "client.key", "ca.crt"],
     ["an API server", "k8sclient.cert", "k8sclient.key", "ca.cert"],
   ])("%s is accepted with %s", (_title, cert, key, ca) => {
     const args = [`--endpoints=127.0.0.1:${member.port}`, `--cert=${cert}`, `--key=${key}`, `--cacert=${ca}`];
-    const listed = runSync(program("etcdctl"), [...args, "member", "list"], { cwd: folder });
+    const listed = runSync(program("etcdctl"), [...args, "member", "list"], { cwd });
     expect(listed.stdout, listed.stderr).toMatch(/^[0-9a-f]+, started, default, /);
   });
 });
