@@ -244,7 +244,9 @@ class Player {
 
   async #end(step: Step): Promise<Observed> {
     const running = this.#command(step);
-    if (step.signal !== undefined) {
+    // A signal ends a command with status 0 or by that signal. After another status, the recorded signal came too late.
+    const hadExited = typeof step.exit === "number" && step.exit !== 0;
+    if (step.signal !== undefined && !hadExited) {
       await running.printedAsMuchAs(step);
       running.kill(step.signal);
     }
