@@ -45,7 +45,7 @@ test("the seed that shows the bug in HAProxy keeps its plan", () => {
 });
 
 const plan = { ...planOf(1), limitMiB: 256 };
-const served: Outcome = { failures: {}, peakMiB: 256, cpuSeconds: 1, seconds: 1, bystanderSeconds: 0 };
+const served: Outcome = { failures: {}, evictions: [], peakMiB: 256, cpuSeconds: 1, seconds: 1, bystanderSeconds: 0 };
 const over = { ...served, peakMiB: 257 };
 const failed = { ...served, failures: { "bystander's put: too many requests": 1 } };
 const wrong = { ...served, failures: { "watcher: wrong response: event": 1 } };
@@ -67,6 +67,32 @@ test.each<[string, string, Partial<SeedResult>]>([
   expect(verdictOf(result)).toBe(verdict);
   expect(isSuccess([result])).toBe(verdict === "PASS");
   expect(isSuccess([result, { plan, quorate: served }])).toBe(verdict === "PASS" || verdict === "UNSERVED");
+});
+
+const truncated = { "lists: rpc error: code = Internal desc = unexpected EOF": 1 };
+const haproxyBug = { ...served, failures: truncated, haproxyVersion: "2.6.12" };
+const proxyEviction = { ...served, failures: truncated, evictions: ["proxy: memory"] };
+
+test.each<[string, string, number, Outcome]>([
+  ["HAProxy's bug", "EXPECTED", 78_587_120, haproxyBug],
+  ["its errors with a fixed HAProxy", "FAIL", 78_587_120, { ...haproxyBug, haproxyVersion: "2.6.17" }],
+  ["its errors without HAProxy", "FAIL", 78_587_120, { ...haproxyBug, haproxyVersion: undefined }],
+  ["its errors after an eviction", "FAIL", 78_587_120, { ...haproxyBug, evictions: ["member: memory"] }],
+  ["its errors and another", "FAIL", 78_587_120, { ...haproxyBug, failures: { ...truncated, ...failed.failures } }],
+  ["its errors above the limit", "FAIL", 78_587_120, { ...haproxyBug, peakMiB: 513 }],
+  ["an eviction beyond grpc-proxy's budget", "EXPECTED", 92, proxyEviction],
+  ["one by the member too", "FAIL", 92, { ...proxyEviction, evictions: ["proxy: memory", "member: memory"] }],
+  ["its errors without an eviction", "FAIL", 92, { ...proxyEviction, evictions: [] }],
+])("the verdict on %s is %s", (_, verdict, seed, quorate) => {
+  const result = { plan: planOf(seed), quorate, etcd: served };
+  expect(verdictOf(result)).toBe(verdict);
+  expect(isSuccess([result, { plan, quorate: served }])).toBe(verdict === "EXPECTED");
+});
+
+test("an eviction within grpc-proxy's budget fails", () => {
+  const large = planOf(92);
+  const small = { ...large, burst: { ...large.burst, callers: 150 } };
+  expect(verdictOf({ plan: small, quorate: proxyEviction, etcd: served })).toBe("FAIL");
 });
 
 test("the ratios omit seeds with failed calls", () => {

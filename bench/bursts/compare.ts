@@ -12,7 +12,15 @@ import { UsageError } from "../usage-error.ts";
 import { describePlan, planOf } from "./plan.ts";
 import { requireProxy } from "./proxy.ts";
 import { type Setup, startTrial, type Trial, writeDatabase } from "./trial.ts";
-import { describeOutcomes, isSuccess, type SeedResult, type ServerName, summarize, verdictOf } from "./verdict.ts";
+import {
+  describeOutcomes,
+  expectedFailureOf,
+  isSuccess,
+  type SeedResult,
+  type ServerName,
+  summarize,
+  verdictOf,
+} from "./verdict.ts";
 
 export async function bursts(options: OptionsOf<"bursts">): Promise<unknown> {
   const fresh = Array.from({ length: options.fresh ?? 0 }, () => randomInt(1e6, 1e9));
@@ -54,7 +62,10 @@ export async function bursts(options: OptionsOf<"bursts">): Promise<unknown> {
     removeFolder(folder);
     results.push(result);
     const verdict = verdictOf(result);
-    const reason = verdict === "UNSERVED" ? "upstream does not serve it within the limit" : result.error;
+    const reason =
+      verdict === "UNSERVED"
+        ? "upstream does not serve it within the limit"
+        : (result.error ?? expectedFailureOf(result));
     const seconds = Math.round((performance.now() - started) / 1000);
     for (const line of describeOutcomes(result)) console.log(line);
     console.log(`  ${verdict} ${plan.seed} in ${seconds} s${reason === undefined ? "" : `: ${reason}`}`);

@@ -1,4 +1,5 @@
 /** Runs an HTTP/2 proxy or `etcd grpc-proxy`, with one port for each member. */
+import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
@@ -34,6 +35,10 @@ interface ProxyOptions {
 export function requireProxy(name: Http2ProxyName): string {
   const path = join("node_modules", ".cache", "tools", "http2-proxies", "bin", name);
   return requireFile(path, '; "bash .ci/install-tools http2-proxies" installs it');
+}
+
+export function haproxyVersion(): string | undefined {
+  return /version ([\d.]+)/.exec(execFileSync(requireProxy("haproxy"), ["-v"], { encoding: "utf8" }))?.[1];
 }
 
 export async function startProxy(name: ProxyName, options: ProxyOptions): Promise<RunningProxy> {

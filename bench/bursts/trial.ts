@@ -1,11 +1,13 @@
 /** Writes a plan's database, and runs the plan on one server. */
+import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { RunningCluster } from "../cluster.ts";
 import { Generator } from "../kubernetes/generator.ts";
 import { type Contender, RunningServer, type TlsFiles } from "../servers.ts";
+import type { Evidence } from "./expected-failures.ts";
 import { Meter } from "./meter.ts";
 import type { Plan } from "./plan.ts";
-import { startProxy } from "./proxy.ts";
+import { haproxyVersion, startProxy } from "./proxy.ts";
 import type { Outcome, ServerName } from "./verdict.ts";
 
 export interface Setup {
@@ -24,7 +26,7 @@ export interface Trial {
   stop(): Promise<void>;
 }
 
-type CallResults = Omit<Outcome, "peakMiB" | "cpuSeconds">;
+type CallResults = Omit<Outcome, "peakMiB" | "cpuSeconds" | keyof Evidence>;
 
 /** Tolerates a busy machine. It also sets the servers' request timeout, to 15 s. */
 const electionTimeoutMs = 5_000;
@@ -48,6 +50,7 @@ export async function writeDatabase({ plan, servers, generator: executable, fold
 export async function startTrial(setup: Setup, name: ServerName, database: string): Promise<Trial> {
   const { plan, servers, tls } = setup;
   const server = limitedServer(setup, name);
+  for (const file of logFilesOf(setup, name)) rmSync(file);
   const meter = new Meter();
   const contender: Contender = {
     ...server,
@@ -71,6 +74,23 @@ export async function startTrial(setup: Setup, name: ServerName, database: strin
     meter.stop();
     throw error;
   }
+}
+
+function logFilesOf({ plan, logs }: Setup, name: ServerName): string[] {
+  return readdirSync(logs)
+    .filter((file) => file.startsWith(`${plan.seed}-${name}-`))
+    .map((file) => join(logs, file));
+}
+
+function evidenceOf(setup: Setup, name: ServerName): Evidence {
+  const evictions = logFilesOf(setup, name).flatMap((file) => {
+    const lines = readFileSync(file, "utf8").matchAll(/"msg":"evicted a client[^"]*","reason":"([^"]+)"/g);
+    return Array.from(lines, ([, reason]) => `${file.endsWith("-proxy.log") ? "proxy" : "member"}: ${reason}`);
+  });
+  return {
+    evictions: [...new Set(evictions)],
+    haproxyVersion: setup.plan.route.proxy === "haproxy" ? haproxyVersion() : undefined,
+  };
 }
 
 function limitedServer({ plan, servers, baseline }: Setup, name: ServerName): Contender {
@@ -111,7 +131,7 @@ async function measure(setup: Setup, name: ServerName, cluster: RunningCluster, 
     if (finished === undefined || cluster.hasCrashed) throw new Error("a member exited; --logs keeps its server log");
     if (proxy?.hasExited() === true) throw new Error("the proxy exited; --logs keeps its log");
     const { peakMiB, cpuSeconds } = meter.read();
-    return { ...finished[0], peakMiB, cpuSeconds: cpuSeconds - before.cpuSeconds };
+    return { ...finished[0], ...evidenceOf(setup, name), peakMiB, cpuSeconds: cpuSeconds - before.cpuSeconds };
   } finally {
     generator.stop();
     await proxy?.kill();

@@ -1,8 +1,9 @@
 /** Judges a seed from both servers' outcomes, and summarizes a run. */
 import { median } from "../quantiles.ts";
+import { type Evidence, expectedReason } from "./expected-failures.ts";
 import type { Plan } from "./plan.ts";
 
-export interface Outcome {
+export interface Outcome extends Evidence {
   /** The number of failed calls by source and message. */
   readonly failures: Readonly<Record<string, number>>;
   /** Anonymous memory of the worst member, from its start. */
@@ -28,12 +29,21 @@ export interface SeedResult {
   readonly error?: string;
 }
 
-/** UNSERVED: upstream failed a call or exceeded the limit, so the seed demands nothing of quorate. */
-const verdicts = ["PASS", "FAIL", "UNSERVED", "ERROR"] as const;
+/**
+ * EXPECTED: quorate failed as expected-failures.ts describes.
+ * UNSERVED: upstream failed a call or exceeded the limit, so the seed demands nothing of quorate.
+ */
+const verdicts = ["PASS", "FAIL", "EXPECTED", "UNSERVED", "ERROR"] as const;
 type Verdict = (typeof verdicts)[number];
 
 function isServed({ limitMiB = Infinity }: Plan, outcome: Outcome): boolean {
   return failedCalls(outcome) === 0 && outcome.peakMiB <= limitMiB;
+}
+
+/** No expected failure excuses a member that exceeds the limit. */
+export function expectedFailureOf({ plan, quorate }: SeedResult): string | undefined {
+  if (quorate === undefined || quorate.peakMiB > (plan.limitMiB ?? Infinity)) return undefined;
+  return expectedReason(plan, Object.keys(quorate.failures), quorate);
 }
 
 function failedCalls({ failures }: Outcome): number {
@@ -44,14 +54,16 @@ function hasWrongResponse({ failures }: Outcome): boolean {
   return Object.keys(failures).some((message) => message.includes("wrong response"));
 }
 
-export function verdictOf({ plan, quorate, etcd, error }: SeedResult): Verdict {
+export function verdictOf(result: SeedResult): Verdict {
+  const { plan, quorate, etcd, error } = result;
   if (error !== undefined || quorate === undefined) return "ERROR";
-  if (etcd === undefined) return isServed(plan, quorate) ? "PASS" : "FAIL";
+  const failure = expectedFailureOf(result) === undefined ? "FAIL" : "EXPECTED";
+  if (etcd === undefined) return isServed(plan, quorate) ? "PASS" : failure;
   // Upstream is the specification, so the generator's check is wrong.
   if (hasWrongResponse(etcd)) return "ERROR";
   if (hasWrongResponse(quorate)) return "FAIL";
   if (!isServed(plan, etcd)) return "UNSERVED";
-  return isServed(plan, quorate) ? "PASS" : "FAIL";
+  return isServed(plan, quorate) ? "PASS" : failure;
 }
 
 /** A run without a passed seed has shown nothing. */
@@ -70,6 +82,7 @@ export function describeOutcomes(result: SeedResult): string[] {
       `  ${name.padEnd(9)}${failedCalls(outcome)} failed, ${peakMiB} MiB${excess}, CPU ${cpuSeconds.toFixed(2)} s, ` +
         `burst ${seconds.toFixed(1)} s, slowest bystander call ${bystanderSeconds.toFixed(2)} s`,
       ...Object.entries(outcome.failures).map(([message, count]) => `           ${count} x ${message}`),
+      ...outcome.evictions.map((eviction) => `           evictions by the ${eviction}`),
     ];
   });
 }
