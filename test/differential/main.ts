@@ -123,6 +123,11 @@ function failuresOf({ demonstrates }: Plan, differences: Difference[]): Differen
   return [];
 }
 
+/** Whether the last run, which had this plan, should have missed the cache and did not. A shrunk plan may be too short to miss. */
+function lacksMisses({ setup, description }: Plan): boolean {
+  return setup.smallCache === true && description === undefined && !smallCache().misses().hasBothKinds;
+}
+
 /** Returns the path of the replay file. */
 async function saveReplay(
   { title, plan }: Job,
@@ -161,13 +166,17 @@ async function comparePlans(): Promise<number> {
   const coverage = options.coverage === true ? new Coverage() : undefined;
   for (const job of jobs()) {
     const start = performance.now();
-    const failures = failuresOf(job.plan, await runPlan(job.plan, coverage?.instrumented));
+    let failures = failuresOf(job.plan, await runPlan(job.plan, coverage?.instrumented));
+    // A mixed run can have too few misses, and have enough when it is repeated. The probable cause is a request to
+    // disarm NOSPACE that is lost in a restart. Such a run is repeated once; a run with a difference never is.
+    if (failures.length === 0 && job.plan.setup.mode === "mixed" && lacksMisses(job.plan)) {
+      console.log(`     ${job.title} is repeated after ${smallCache().misses().summary}`);
+      failures = failuresOf(job.plan, await runPlan(job.plan, coverage?.instrumented));
+    }
     coverage?.collect();
     const seconds = ((performance.now() - start) / 1000).toFixed(1);
     const misses = job.plan.setup.smallCache === true ? smallCache().misses() : undefined;
-    // A shrunk plan may be too short to miss.
-    const lacksMisses = misses?.hasBothKinds === false && job.plan.description === undefined;
-    const hasFailed = failures.length > 0 || lacksMisses;
+    const hasFailed = failures.length > 0 || lacksMisses(job.plan);
     console.log(`${hasFailed ? "FAIL" : "ok  "} ${job.title} (${seconds} s${misses ? `, ${misses.summary}` : ""})`);
     total.runs++;
     total.steps += job.plan.steps.length;

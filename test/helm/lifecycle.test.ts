@@ -167,6 +167,8 @@ test("scales out to five without restarting a pod", async () => {
   await writer.expectNoLostWrites(5);
 });
 
+// A scale-in test failed once on an overloaded machine. The probable cause, two missing retries in `scale-in`, is fixed.
+// If this test fails without "is now the leader", check the pods' logs for an election right after `move-leader`.
 test("scales in to three, but only after the members were removed", async () => {
   const members = await db.waitForMembers(5);
   await expect(db.apply("replicas=3")).rejects.toThrow("db-3 is still a member");

@@ -30,11 +30,13 @@ test("each release continues, restores and verifies the other's timelines", asyn
     const run = (commands: string): Promise<string> => execute(commands, { ETCDCTL_ENDPOINTS: server.endpoint });
     const keys = await run(`etcdctl put key${count} v; etcdctl get --prefix key --keys-only`);
     expect(keys.match(/key/g)).toHaveLength(count + 1);
+    const { header } = JSON.parse(await run("etcdctl get key0 --write-out=json")) as { header: { revision: number } };
+    // A shutdown waits only three seconds for the last upload, which an overloaded machine can exceed.
     await eventually(
-      "the timeline has a base",
+      "the repository has the put",
       async () => {
         const metrics = await (await fetch(`${server.endpoint}/metrics`)).text();
-        return /^quorate_backup_window_end_revision [1-9]/m.test(metrics);
+        return Number(/^quorate_backup_window_end_revision (.*)/m.exec(metrics)?.[1]) >= header.revision;
       },
       { pauseMs: 100 },
     );
