@@ -1,11 +1,11 @@
 /**
- * npm run torture -- [--seconds 60] [--members 3] [--go COUNT --peers DIR] [--seed N] [--heal-limit MS] [--small-cache]
+ * npm run torture -- [--seconds 60] [--members 3] [--go COUNT --peers DIR] [--seed N] [--heal-limit MS] [--small-cache] [--apply-ahead]
  *
  * Runs real processes under seeded faults: kill -9 and SIGSTOP, and as root also partitions (two-way, one-way,
  * flapping), 5 % packet loss and 200 ms delay. The clients record a history, which the simulator's checkers verify, and
  * at the end all members must have the same HashKV. After each fault the cluster must serve again within the limit (by
  * default two election timeouts). `--go 1` runs one member as upstream etcd. With `--small-cache`, the database is
- * several times the page cache, and a run without misses fails.
+ * several times the page cache, and a run without misses fails. `--apply-ahead` sets `--quorate-apply-ahead`.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -35,6 +35,7 @@ const { values: options } = parseArgs({
     seed: { type: "string", default: String(Date.now() % 1_000_000) },
     "heal-limit": { type: "string", default: "2000" },
     "small-cache": { type: "boolean" },
+    "apply-ahead": { type: "boolean", default: false },
   },
 });
 const count = Number(options.members);
@@ -53,7 +54,10 @@ const leaseRules = { clockDrift: 0.01, quietSince: Infinity, slackMs: 0 };
 const keys = ["a", "b", "c", "d", "e"];
 
 const smallCache = options["small-cache"] === true ? new SmallCache(16 << 10) : undefined;
-const quorate = smallCache ?? { command: join("bin", "etcd") };
+const quorate = {
+  command: smallCache?.command ?? join("bin", "etcd"),
+  env: { ...smallCache?.env, ...(options["apply-ahead"] ? { ETCD_QUORATE_APPLY_AHEAD: "true" } : {}) },
+};
 const network = await openNetwork(count);
 const folder = mkdtempSync(join(tmpdir(), "quorate-torture-"));
 const ports = await freePorts(count * 2);

@@ -91,6 +91,14 @@ export const expectedFailures: readonly ExpectedFailure[] = [
     mayPass: true,
   },
   {
+    tests: ["TestCtlV3AuthFromKeyPerm"],
+    reason:
+      "Logs in over 50 times within 15 s. quorate's bcrypt is JavaScript and takes twice the time of upstream's, so a slow " +
+      "machine runs out of time. The evidence is that the first loop of puts succeeded, and that no assertion ended the test.",
+    evidence: /put_z9_val\) \(\d+\): OK[^]*test timed out after 15s/,
+    mayPass: true,
+  },
+  {
     tests: ["TestEtcdExampleConfig"],
     reason: "Reads a file from the root of etcd's repository, which the tests module does not contain.",
     evidence: /etcd\.conf\.yml\.sample: no such file or directory/,

@@ -15,6 +15,8 @@ export interface RunOptions {
   /** Replaces the etcdctl of `binDir`. */
   readonly etcdctl: string | undefined;
   readonly timeoutSeconds: number;
+  /** The suites pass `ETCD_*` variables on to their members. */
+  readonly env: Readonly<Record<string, string>>;
   /** Receives the output of the test and of every process that it starts. */
   readonly logFile: string;
 }
@@ -30,7 +32,13 @@ export async function runIsolated(suite: Suite, test: string, options: RunOption
     const flags = ["-test.v", "-test.run", pattern, `-test.timeout=${timeoutSeconds}s`, "-bin-dir", binDir];
     const child = spawn("unshare", [...unshareArguments(), suite.executable, ...flags, ...suite.flags], {
       cwd: await workingDirectory(suite, temporary),
-      env: { PATH: process.env["PATH"], TMPDIR: temporary, EXPECT_DEBUG: "true", RESULTS_DIR: dirname(logFile) },
+      env: {
+        ...options.env,
+        PATH: process.env["PATH"],
+        TMPDIR: temporary,
+        EXPECT_DEBUG: "true",
+        RESULTS_DIR: dirname(logFile),
+      },
       stdio: ["ignore", log.fd, log.fd],
     });
     await once(child, "exit");

@@ -16,6 +16,7 @@ const usage = `usage: npm run test:upstream -- [OPTIONS] [TEST[/SUBTEST]...]    
   --list         print the names of the tests
   --repeat N     run each test N times
   --jobs N       run N tests concurrently (default 1)
+  --apply-ahead  run the members of the robustness scenarios with --quorate-apply-ahead
   --bin-dir DIR  where etcd, etcdctl and etcdutl are (default bin)
   --logs DIR     where the output of each run is kept, with the server logs (default .cache/upstream)`;
 
@@ -23,6 +24,7 @@ const flags = {
   ci: { type: "boolean" },
   list: { type: "boolean" },
   help: { type: "boolean" },
+  "apply-ahead": { type: "boolean" },
   repeat: { type: "string", default: "1" },
   jobs: { type: "string", default: "1" },
   "bin-dir": { type: "string", default: "bin" },
@@ -37,6 +39,7 @@ interface Run {
   readonly suite: Suite;
   readonly test: string;
   readonly logFile: string;
+  readonly appliesAhead: boolean;
 }
 
 async function main(): Promise<number> {
@@ -54,7 +57,13 @@ async function main(): Promise<number> {
   mkdirSync(values.logs, { recursive: true });
   const runs = currentPartOf(selected).flatMap(({ suite, test }) => {
     const prefix = join(resolve(values.logs), test.replace(/\W/g, "_"));
-    return Array.from({ length: repeat }, (_, round) => ({ suite, test, logFile: `${prefix}.${round + 1}.log` }));
+    const appliesAhead = values["apply-ahead"] === true && test.startsWith("TestRobustness");
+    return Array.from({ length: repeat }, (_, round) => ({
+      suite,
+      test,
+      appliesAhead,
+      logFile: `${prefix}.${round + 1}.log`,
+    }));
   });
   return runAll(runs, jobs, resolve(values["bin-dir"]));
 }
@@ -102,16 +111,18 @@ async function runAll(runs: readonly Run[], jobs: number, binDir: string): Promi
   return counts.failed === 0 ? 0 : 1;
 }
 
-async function runOne({ suite, test, logFile }: Run, binDir: string, attempt = 1): Promise<Verdict> {
+async function runOne(run: Run, binDir: string, attempt = 1): Promise<Verdict> {
+  const { suite, test, logFile, appliesAhead } = run;
   const { timeoutSeconds = defaultTimeoutSeconds } = expectedFailures.find(({ tests }) => tests.includes(test)) ?? {};
   const etcdctl = withUpstreamEtcdctl.includes(test) ? join(peers, "etcdctl35") : undefined;
+  const env = appliesAhead ? { ETCD_QUORATE_APPLY_AHEAD: "true" } : {};
   const startedMs = performance.now();
-  const exitedCleanly = await runIsolated(suite, test, { binDir, etcdctl, timeoutSeconds, logFile });
+  const exitedCleanly = await runIsolated(suite, test, { binDir, etcdctl, timeoutSeconds, env, logFile });
   const output = readFileSync(logFile, "latin1");
-  if (attempt < attemptsMax && wasSkippedByRace(output)) return runOne({ suite, test, logFile }, binDir, attempt + 1);
+  if (attempt < attemptsMax && wasSkippedByRace(output)) return runOne(run, binDir, attempt + 1);
   const verdict = verdictOf({ test, output, exitedCleanly }, expectedFailures);
   const seconds = Math.round((performance.now() - startedMs) / 1000);
-  const note = etcdctl === undefined ? "" : ", with upstream's etcdctl";
+  const note = etcdctl === undefined ? (appliesAhead ? ", applying ahead" : "") : ", with upstream's etcdctl";
   console.log(`${verdict.outcome.padEnd(18)} ${test} (${seconds} s${note})`);
   // CI keeps only what is printed.
   if (verdict.outcome === "failed") console.log(messagesOfTest(output).slice(-20).join("\n"));
