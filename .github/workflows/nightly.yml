@@ -9,8 +9,23 @@ permissions:
   contents: read
 
 jobs:
+  list:
+    runs-on: ubuntu-24.04
+    outputs:
+      parts: ${{ steps.list.outputs.parts }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - id: list
+        # The timeouts of a job's parts leave 20 of its 300 minutes for the setup.
+        run: |
+          parts=$(bash .ci/jobs nightly 280)
+          echo "parts=$parts" >>"$GITHUB_OUTPUT"
+
   test:
-    name: ${{ matrix.steps }}
+    name: ${{ matrix.parts }}
+    needs: list
     runs-on: ubuntu-24.04
     # Debian provides etcd 3.5. The tests create namespaces and mounts.
     container:
@@ -20,26 +35,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        steps:
-          - differential-full
-          - differential-transitions
-          - bursts-full client-budget
-          - network-faults corruption-sequences
-          - upstream-full
-          - simulator-full mutations-full
-          - interop-full upgrade-full upgrade-earlier upgrade-oldest
-          - runbooks-full applications
-          - long-full tests-26
-          - integration-oldest long-oldest interop-oldest
-          - stalls
-          - guest
-          - kubernetes kubernetes-integration migration
-          - installation-full node-24 node-newest
-          - s3-full control-plane-full helm-full console
-          - fuzz-full torture-full faults
-          - benchmarks
-          - soak
-          - audit
+        parts: ${{ fromJSON(needs.list.outputs.parts) }}
     steps:
       - uses: actions/checkout@v4
         with:
@@ -50,7 +46,7 @@ jobs:
         with:
           # The oldest supported version. Most steps install Node.js 26 themselves.
           node-version: "20"
-          steps: ${{ matrix.steps }}
+          steps: ${{ matrix.parts }}
       - name: Keep the simulator's failing plans and the suites' logs
         if: failure()
         uses: actions/upload-artifact@v4
@@ -62,7 +58,9 @@ jobs:
             sim-failure-*.json
             .cache/applications
             .cache/bursts
+            .cache/differential
             .cache/faults
             .cache/guest/logs
+            .cache/soak
             .cache/upstream
             .cache/kubernetes

@@ -16,30 +16,30 @@ jobs:
   list:
     runs-on: ubuntu-24.04
     outputs:
-      steps: ${{ steps.list.outputs.steps }}
+      parts: ${{ steps.list.outputs.parts }}
     steps:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
       - id: list
-        shell: bash
+        # The timeouts of a job's parts leave 15 of its 55 minutes for the setup.
         run: |
-          steps=$(.ci/run --list | awk '$2 == "default" { print $1 }' | jq --raw-input --null-input --compact-output '[inputs]')
-          echo "steps=$steps" >>"$GITHUB_OUTPUT"
+          parts=$(bash .ci/jobs default 40)
+          echo "parts=$parts" >>"$GITHUB_OUTPUT"
 
   test:
-    name: ${{ matrix.step }}
+    name: ${{ matrix.parts }}
     needs: list
     runs-on: ubuntu-24.04
     # Debian provides etcd 3.5. The tests create namespaces and mounts.
     container:
       image: golang:1-bookworm
       options: --privileged --init
-    timeout-minutes: 45
+    timeout-minutes: 55
     strategy:
       fail-fast: false
       matrix:
-        step: ${{ fromJSON(needs.list.outputs.steps) }}
+        parts: ${{ fromJSON(needs.list.outputs.parts) }}
     steps:
       - uses: actions/checkout@v4
         with:
@@ -50,4 +50,4 @@ jobs:
         with:
           # The oldest supported version. Most steps install Node.js 26 themselves.
           node-version: "20"
-          steps: ${{ matrix.step }}
+          steps: ${{ matrix.parts }}

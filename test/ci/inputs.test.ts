@@ -1,71 +1,95 @@
 /** The rules of `.ci/inputs`, applied to this repository. */
 import { execFileSync, spawnSync } from "node:child_process";
 import { build } from "esbuild";
-import { describe, expect, test } from "vitest";
+import { beforeAll, describe, expect, test } from "vitest";
 import { root } from "../support/process.ts";
 
 const isCheckout = spawnSync("git", ["ls-files", "--error-unmatch", ".ci/run"], { cwd: root }).status === 0;
+const outputs = new Map<string, string[]>();
 
 /** Runs a function of `.ci/inputs`. @returns the paths that it lists. */
 function listed(command: string): string[] {
-  const script = `step() { :; }; skippable() { :; }; lane() { :; }; source .ci/steps; ${command}`;
-  const output = execFileSync("bash", ["-uc", script], { cwd: root, encoding: "utf8", maxBuffer: 64 << 20 });
-  return output.match(/(?<=\t).+/g) ?? [];
-}
-
-/** The tracked files that the TypeScript files of these folders import, directly or not. */
-async function importsOf(folders: string): Promise<string[]> {
-  const { metafile } = await build({
-    absWorkingDir: root,
-    stdin: {
-      contents: listed(`files ${folders}`)
-        .filter((path) => path.endsWith(".ts"))
-        .map((path) => `import "./${path}";`)
-        .join("\n"),
-      resolveDir: root,
-    },
-    bundle: true,
-    packages: "external",
-    platform: "node",
-    format: "esm",
-    write: false,
-    metafile: true,
-  });
-  const imported = listed("files .").filter((path) => path in metafile.inputs);
-  expect(imported).toContain("test/support/process.ts");
-  return imported;
+  if (!outputs.has(command)) {
+    const script = `step() { :; }; skippable() { :; }; sample() { :; }; lane() { :; }; source .ci/steps; ${command}`;
+    const output = execFileSync("bash", ["-uc", script], { cwd: root, encoding: "utf8", maxBuffer: 64 << 20 });
+    outputs.set(command, output.match(/(?<=\t).+/g) ?? []);
+  }
+  return outputs.get(command)!;
 }
 
 describe.runIf(process.platform === "linux" && isCheckout)(".ci/inputs", () => {
-  test.each(["helm", "s3", "console", "installation", "control-plane", "guest", "applications"])(
-    "%s depends on its imports, the product and the pinned tools, but not on other tests",
-    async (name) => {
-      const inputs = new Set(listed(`component test/${name}`));
-      const others = ["src/raft/raft.ts", "deploy/helm/quorate/values.yaml", "package-lock.json", ".ci/install-tools"];
-      expect([...(await importsOf(`test/${name}`)), ...others].filter((path) => !inputs.has(path))).toEqual([]);
-      expect(["test/docs.test.ts", "CONTRIBUTING.md"].filter((path) => inputs.has(path))).toEqual([]);
-    },
-  );
+  let graph: Record<string, { imports: { path: string }[] }>;
 
-  test("the controls depend on their scenarios and the pinned etcd, but not on the product", async () => {
-    const inputs = listed("files_of upstream-controls");
-    const needed = [...(await importsOf('"${controls[@]}"')), "scripts/fetch-peers.mjs"];
-    expect(needed.filter((path) => inputs.includes(path) === path.startsWith("src/"))).toEqual([]);
+  beforeAll(async () => {
+    const sources = listed("files test sim bench").filter((path) => /(?<!\.d)\.ts$/.test(path));
+    const { metafile } = await build({
+      absWorkingDir: root,
+      stdin: { contents: sources.map((path) => `import "./${path}";`).join("\n"), resolveDir: root },
+      bundle: true,
+      packages: "external",
+      platform: "node",
+      format: "esm",
+      write: false,
+      metafile: true,
+    });
+    graph = metafile.inputs;
   });
 
-  test("a step without vitest depends on no test file", () => {
-    const inputs = listed("files_of simulator-full");
-    expect(inputs).toEqual(expect.arrayContaining(["sim/main.ts", "src/raft/raft.ts"]));
-    expect(inputs.filter((path) => path.endsWith(".test.ts") || path === "README.md")).toEqual([]);
+  /** The files that a bundler finds from these. */
+  function importsOf(paths: readonly string[]): string[] {
+    const found = new Set(paths);
+    for (const path of found) for (const imported of graph[path]?.imports ?? []) found.add(imported.path);
+    const imported = [...found].filter((path) => path in graph);
+    expect(imported.some((path) => path.startsWith("src/"))).toBe(true);
+    return imported;
+  }
+
+  test.each([
+    ["helm-full", "files test/helm"],
+    ["installation", "files test/installation"],
+    ["guest", "files test/guest"],
+    ["interop-oldest", "files test/interop"],
+    ["long-full", "files 'test/*.long.test.ts' 'sim/*.long.test.ts'"],
+    ["simulator-full", "files sim/main.ts"],
+    ["torture-full", "files test/torture/main.ts test/small-cache/member.ts"],
+    ["migration", "files bench/migration/{compare,run,delay-line}.ts"],
+    ["soak", "files bench/soak/{run,probe}.ts"],
+  ])("%s depends on its imports, the product and the pinned tools, but not on other steps", (name, entries) => {
+    const inputs = new Set(listed(`files_of ${name}`));
+    const product = ["src/raft/raft.ts", "bin/etcd", "deploy/helm/quorate/values.yaml", "scripts/build.mjs"];
+    const tools = ["package-lock.json", ".ci/install-tools", ".ci/commands"];
+    expect([...importsOf(listed(entries)), ...product, ...tools].filter((path) => !inputs.has(path))).toEqual([]);
+    const others = [".ci/steps", ".ci/run", "test/docs.test.ts", "src/raft/inflights.test.ts", "CONTRIBUTING.md"];
+    expect(others.filter((path) => inputs.has(path))).toEqual([]);
+  });
+
+  test("the soak depends on no checker of the simulator, other benchmark, test or page", () => {
+    const unrelated = /^(sim\/checkers|bench\/(bursts|leases)|test\/(?!support))|\.test\.ts$|\.md$/;
+    expect(listed("files_of soak").filter((path) => unrelated.test(path))).toEqual([]);
   });
 
   test.each([
-    ["files_of s3", "docs/operations/backup-s3.md"],
-    ["files_of helm-full", "docs/operations/kubernetes.md"],
-    ["files_of checks", "CONTRIBUTING.md"],
-    ["component test/installation", "README.md"],
-    ["component test/installation", "docs/reference/testing-library.md"],
-  ])("%s includes the page %s", (command, page) => {
-    expect(listed(command)).toContain(page);
+    ["upstream-controls-full", 'files "${controls[@]}"'],
+    ["applications-control", "files test/applications"],
+    ["differential-control", "files test/differential/main.ts"],
+  ])("%s depends on its scenarios and the pinned etcd, but not on the product", (name, entries) => {
+    const inputs = new Set(listed(`files_of ${name}`));
+    const needed = [...importsOf(listed(entries)), "scripts/fetch-peers.mjs"];
+    expect(needed.filter((path) => inputs.has(path) === path.startsWith("src/"))).toEqual([]);
+  });
+
+  test.each([
+    ["s3", "docs/operations/backup-s3.md"],
+    ["helm-full", "docs/operations/kubernetes.md"],
+    ["checks", "CONTRIBUTING.md"],
+    ["installation", "README.md"],
+    ["installation", "docs/reference/testing-library.md"],
+    ["installation", "scripts/release/main.ts"],
+    ["interop-oldest", "test/fixtures/transcripts/etcdctl/watch.jsonl.gz"],
+    ["soak", "bench/soak/malloc-in-use.c"],
+    ["soak", "bench/scenarios.ts"],
+    ["bursts-full", "bench/kubernetes/generator/burst.go"],
+  ])("%s depends on %s, which it does not import", (name, path) => {
+    expect(listed(`files_of ${name}`)).toContain(path);
   });
 });

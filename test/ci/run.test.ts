@@ -10,10 +10,12 @@ import { removeFolder, root, temporaryFolder } from "../support/process.ts";
 const steps = `
 prepare() { [ ! -e broken ]; }
 passes_folder() { echo passes; }
+# At idle priority, a step could starve beside the other tests.
+chrt() { export PRIORITY=$1; }
 step default always 1m 'until [ -e started ]; do sleep 0.01; done; echo output of always'
 step default component 10m 'touch started; echo output of component; [ ! -e fault ] || source ./fault'
 skippable component
-lane always normal component
+lane one-core always component
 step nightly split 1m 'echo $QUORATE_PART >>ran; [ $QUORATE_PART != 2/3 ] || cat fixed' 3
 step other hangs 1s '(trap "" TERM; exec sleep 600) & wait'
 step other waits 10m 'sleep 600 & touch started; wait'
@@ -30,7 +32,8 @@ describe.runIf(process.platform === "linux" && spawnSync("git", ["--version"]).s
     folder = temporaryFolder();
     mkdirSync(join(folder, ".ci"));
     copyFileSync(join(root, ".ci/run"), join(folder, ".ci/run"));
-    writeFileSync(join(folder, ".ci/steps"), steps);
+    write(".ci/commands", "");
+    write(".ci/steps", steps);
     write(".gitignore", ["passes", "started", "fault", "fixed", "ran"].join("\n"));
     write("source", "one");
     git("init");
@@ -51,7 +54,7 @@ describe.runIf(process.platform === "linux" && spawnSync("git", ["--version"]).s
     return { child, ended };
   }
 
-  test("runs the default steps and their lanes concurrently, and then skips only a skippable step", async () => {
+  test("runs two one-core steps concurrently, and then skips only a skippable step", async () => {
     const first = await start().ended;
     expect(first).toMatchObject({ code: 0, last: "2 passed, 0 failed" });
     expect(first.output).toMatch(/^output of component/m);
@@ -68,6 +71,69 @@ describe.runIf(process.platform === "linux" && spawnSync("git", ["--version"]).s
     write("fault", "false");
     expect((await start("component").ended).last).toBe("0 passed, 1 failed");
     expect(await start().ended).toMatchObject({ code: 1, last: "1 passed, 1 failed" });
+  });
+
+  test("skips a skippable step of a set when it resumes in another folder", async () => {
+    await start("--resume", "passes/first", "default").ended;
+    expect((await start("--resume", "passes/second", "default").ended).output).toContain("== component: skipped");
+  });
+
+  test("runs each part once, the idle lane beside the others, and an alone step after all of them", async () => {
+    write(
+      ".ci/steps",
+      `${steps}
+      step order timed 1m 'echo timed >>ran'
+      step order wide 1m 'echo wide >>ran; touch started; until [ -e fixed ]; do sleep 0.01; done'
+      step order narrow 1m 'echo narrow >>ran' 3
+      step order seeds 1m 'until [ -e started ]; do sleep 0.01; done; touch fixed; sleep 0.7; echo $PRIORITY >>ran'
+      lane one-core narrow
+      lane idle seeds
+      lane alone timed`,
+    );
+    expect((await start("order").ended).last).toBe("6 passed, 0 failed");
+    expect(read("ran")).toBe("narrow\nnarrow\nnarrow\nwide\n--idle\ntimed\n");
+  });
+
+  test("begins the timeout of an idle part when the other parts have ended", async () => {
+    write(
+      ".ci/steps",
+      `${steps}
+      step starved wide 1m 'until [ -e started ]; do sleep 0.01; done'
+      step starved seeds 0.3s 'sleep 0.6; touch started; sleep 600'
+      lane idle seeds`,
+    );
+    expect(await start("starved").ended).toMatchObject({ code: 1, last: "1 passed, 1 failed" });
+  });
+
+  test("omits a sample only if it is not named and all parts of its full step run", async () => {
+    write(".ci/steps", `${steps}step samples brief 1m 'echo brief >>ran'\nsample brief split\nlane one-core split`);
+    for (const [names, runs] of [
+      [["samples", "split"], false],
+      [["samples", "split.1", "split.3"], true],
+      [["brief", "split"], true],
+    ] as const) {
+      write("ran", "");
+      await start(...names).ended;
+      expect(read("ran").includes("brief")).toBe(runs);
+    }
+  });
+
+  test("tabulates the results, and neither counts nor records a step that skips itself", async () => {
+    write(".ci/steps", `${steps}step nightly offline 1m 'echo offline >>ran; skip "it is offline"'`);
+    expect((await start("--resume", "results", "offline").ended).last).toBe("0 passed, 0 failed");
+    await start("--resume", "results", "default", "nightly").ended;
+    expect(read("ran").match(/offline/g)).toHaveLength(2);
+    expect(
+      read("results/results.md")
+        .replaceAll(/\d\.\d/g, "N")
+        .split("\n")
+        .slice(3),
+    ).toEqual([
+      "| `component` | Passed | N |",
+      "| `split` | 1 of 3 parts failed | N |",
+      "| `offline` | Skipped, because it is offline | N |",
+      "",
+    ]);
   });
 
   test("does not record a pass whose inputs changed while it ran", async () => {

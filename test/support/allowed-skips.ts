@@ -36,6 +36,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
       "test/backup/memory-limit.test.ts",
       "test/ci/inputs.test.ts",
       "test/ci/run.test.ts",
+      "test/ci/workflows.test.ts",
       "test/installation/release.test.ts",
       "test/live-memory/defragmentation.test.ts",
       "test/process/installer-scripts.test.ts",

@@ -2,7 +2,7 @@ name: Run CI steps
 description: Installs Node.js and micromamba in a Debian container with Go, then runs steps of .ci/run.
 inputs:
   steps:
-    description: Step names, separated by spaces. `.ci/run --list` prints them.
+    description: Names of steps or parts, separated by spaces. `.ci/run --list` prints them.
     required: true
   node-version:
     description: The version of Node.js.
