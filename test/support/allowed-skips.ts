@@ -51,6 +51,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
     reason: "the user is not root, or may not create namespaces and mounts",
     applies: () => process.getuid?.() !== 0 || fails("unshare", ...namespaces, "mount", "-t", "tmpfs", "tmpfs", "/tmp"),
     files: [
+      "test/backup/owner.test.ts",
       "test/cluster/discovery.long.test.ts",
       "test/interop/discovery.test.ts",
       "test/process/bad-input.test.ts",

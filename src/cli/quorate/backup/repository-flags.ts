@@ -1,4 +1,6 @@
 /** The flags of the commands that read or write a backup repository. */
+import { join } from "node:path";
+import { timelinesFolder } from "../../../backup/repository/keys.ts";
 import type { Repository } from "../../../backup/repository/repository.ts";
 import { parseLocation, type RepositoryLocation } from "../../../backup/store/location.ts";
 import { openStore } from "../../../backup/store/open-store.ts";
@@ -155,9 +157,14 @@ export async function withRepository<Result>(
   use: (repository: Repository) => Promise<Result>,
 ): Promise<Result> {
   const repository = await openRepository(url, flags, host);
+  // The members must be able to read what root adds to their directory, such as the result of a verification.
+  const timelines = join(repository.store.url, timelinesFolder);
+  const isShared = locationOf(url, flags).kind === "directory" && host.disk.exists(timelines);
+  const stopInheriting = isShared ? host.disk.inheritOwner(timelines, [repository.store.url]) : undefined;
   try {
     return await use(repository);
   } finally {
+    stopInheriting?.();
     repository.store.close();
   }
 }
