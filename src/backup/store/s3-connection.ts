@@ -192,7 +192,7 @@ export class S3Connection {
     // The resolved endpoint also determines the region of the signature.
     const { endpointProvider } = client.config;
     client.config.endpointProvider = (parameters, context) =>
-      endpointProvider({ ...parameters, Region: this.#bucketRegion ?? target.region }, context);
+      endpointProvider({ ...parameters, Region: this.#bucketRegion ?? parameters.Region }, context);
     client.middlewareStack.add(
       (next) => (args) => {
         const { body, headers } = args.request as { body?: object; headers: Record<string, string> };
