@@ -93,8 +93,8 @@ export class PageCache {
       const page = this.#ring[this.#hand];
       this.#hand++;
       if (page === undefined) continue;
-      const isSmall = !page.isLeaf && this.#branchBytes <= this.branchReserveBytes;
-      if (page.referenced || isSmall) page.referenced = false;
+      const isReserved = !page.isLeaf && this.#branchBytes <= this.branchReserveBytes;
+      if (page.referenced || isReserved) page.referenced = false;
       else this.remove(page.id);
     }
   }
