@@ -1,11 +1,12 @@
 # The image has the layout of upstream etcd's: programs in /usr/local/bin and no entry point. Build it from a checkout or from the
 # unpacked archive of `npm run package`; either way the image contains that archive's files:
 #     docker build -f deploy/Dockerfile -t registry.example.com/quorate/etcd:3.6.18-quorate.0.6.0 .
+# The context has no .git, so an image from a checkout logs its commit only if `npm ci` has built the current sources.
 
 FROM node:26-slim AS package
 WORKDIR /src
 COPY . .
-RUN if [ -d src ]; then rm -rf dist && npm ci --ignore-scripts && npm run package -- --archive-only; else mkdir release && tar -czf release/quorate.tar.gz --exclude=./release .; fi \
+RUN if [ -d src ]; then npm ci --ignore-scripts && npm run build && npm run package -- --archive-only; else mkdir release && tar -czf release/quorate.tar.gz --exclude=./release .; fi \
  && mkdir /opt/quorate \
  && tar -xzf release/quorate*.tar.gz --strip-components=1 --no-same-owner -C /opt/quorate
 # The compile caches, for containers with a read-only file system.

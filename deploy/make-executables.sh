@@ -9,7 +9,7 @@ unset NODE_OPTIONS
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 mkdir -p "$folder"
-cp dist/tools/*.cjs dist/tools/console.json "$work"
+cp dist/tools/*.cjs dist/tools/console.json dist/tools/commit.txt "$work"
 # A snapshot records the path of the binary that builds it.
 cp "$node" "$work/node"
 trained=
@@ -22,7 +22,7 @@ for program; do
       [ -n "$trained" ] || "$work/node" "$work/train.cjs"
       trained=yes
       cp "$work/$program".*.v8cache "$work/program.v8cache"
-      assets='"program.cjs":"program.cjs","program.v8cache":"program.v8cache","s3.cjs":"s3.cjs"'
+      assets='"program.cjs":"program.cjs","program.v8cache":"program.v8cache","s3.cjs":"s3.cjs","commit.txt":"commit.txt"'
       [ "$program" = etcd ] || assets=$assets',"console.json":"console.json"'
       start='"main":"embedded.cjs","assets":{'$assets'}'
       ;;

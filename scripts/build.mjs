@@ -4,9 +4,11 @@ import { join } from "node:path";
 import { bundledFolders, licenceTexts } from "./bundle-options.mjs";
 import { bundleLibraries } from "./bundle-libraries.mjs";
 import { bundleTools } from "./bundle-tools.mjs";
-import { root, run, sourcesDigest } from "./setup.mjs";
+import { commitPath, recordCommit, recordedCommit, root, run, sourcesDigest } from "./setup.mjs";
 
 const sources = sourcesDigest();
+// The build context of the image has no .git, but may have a build of the same sources.
+const earlierCommit = recordedCommit();
 const dist = join(root, "dist");
 rmSync(dist, { recursive: true, force: true });
 const metafiles = [...(await bundleTools()), ...(await bundleLibraries())];
@@ -18,4 +20,8 @@ They are licensed under the Apache License, Version 2.0, whose text is in this p
 const licences = [...licenceTexts(metafiles), schemaLicence];
 writeFileSync(join(dist, "THIRD-PARTY-LICENSES.txt"), licences.join(`\n${"-".repeat(80)}\n\n`));
 run(process.execPath, ["scripts/run-ts.mjs", "scripts/sbom/write.ts", ...bundledFolders(metafiles)]);
+// If a source changed during the build, the bundles may match no commit.
+const isConsistent = sourcesDigest() === sources;
+writeFileSync(commitPath, `${(isConsistent && earlierCommit) || "unknown"}\n`);
+if (isConsistent) recordCommit();
 writeFileSync(join(dist, ".built"), sources);

@@ -1,7 +1,7 @@
 // Shared by `npm start` and `npm test`: installs if the lock file changed, and builds if a source changed.
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
@@ -18,15 +18,16 @@ function modifiedAt(path) {
   return existsSync(path) ? statSync(path).mtimeMs : 0;
 }
 
+const sourceFolders = ["src", "scripts/sbom"];
+const sourceFiles = [
+  ...["build", "bundle-options", "bundle-libraries", "bundle-tools"].map((name) => `scripts/${name}.mjs`),
+  ...["package", "package-lock", "tsconfig", "tsconfig.build"].map((name) => `${name}.json`),
+];
+
 /** Identifies what dist/ is built from. Modification times would miss a deleted file, or one that was restored from a copy. */
 export function sourcesDigest() {
   const under = (folder) => readdirSync(join(root, folder), { recursive: true }).map((name) => join(folder, name));
-  const paths = [
-    ...under("src").filter((path) => !path.endsWith(".test.ts")),
-    ...under("scripts/sbom"),
-    ...["build", "bundle-options", "bundle-libraries", "bundle-tools"].map((name) => `scripts/${name}.mjs`),
-    ...["package", "package-lock", "tsconfig", "tsconfig.build"].map((name) => `${name}.json`),
-  ];
+  const paths = [...sourceFolders.flatMap(under).filter((path) => !path.endsWith(".test.ts")), ...sourceFiles];
   const digest = createHash("sha256");
   for (const path of paths.sort()) {
     if (statSync(join(root, path), { throwIfNoEntry: false })?.isFile())
@@ -52,9 +53,49 @@ export function install({ quiet = false } = {}) {
   });
 }
 
-/** Builds dist/ unless it was built from the current sources. */
+/** Whether this is the temporary copy in which npm builds a git URL. */
+export const isNpmClone = /[\\/]_cacache[\\/]tmp[\\/]git-clone[^\\/]*$/.test(root);
+
+/** @returns {string | undefined} the commit of the current sources, followed by `-dirty` if they differ from it. */
+function currentCommit() {
+  // From GitHub and similar hosts, npm downloads the files without .git. The last line is the URL that it builds.
+  if (isNpmClone) return /#([\da-f]{40,})$/.exec(process.env._PACOTE_NO_PREPARE_ ?? "")?.[1];
+  const git = (...args) => {
+    // Without --git-dir, git would find a repository that merely contains this folder.
+    const options = ["--git-dir=.git", "--work-tree=.", "--no-optional-locks"];
+    const { status, stdout } = spawnSync("git", [...options, ...args], { cwd: root, encoding: "utf8" });
+    return status === 0 ? stdout.trim() : undefined;
+  };
+  const commit = git("rev-parse", "--verify", "HEAD");
+  if (commit === undefined) return undefined;
+  const paths = ["bin", ...sourceFolders, ...sourceFiles, ":(exclude)*.test.ts"];
+  return git("status", "--porcelain", "--untracked-files=all", "--", ...paths) === "" ? commit : `${commit}-dirty`;
+}
+
+/** src/cli/etcd/build-commit.ts reads this file. */
+export const commitPath = join(root, "dist", "tools", "commit.txt");
+
+function contentOf(path) {
+  return existsSync(path) ? readFileSync(path, "utf8") : undefined;
+}
+
+function isBuilt() {
+  return contentOf(join(root, "dist", ".built")) === sourcesDigest();
+}
+
+/** @returns {string | undefined} the commit that dist/ records, if dist/ was built from the current sources. */
+export function recordedCommit() {
+  return isBuilt() ? contentOf(commitPath)?.trim() : undefined;
+}
+
+/** Records the commit of the current sources, if it is known. Call it only if dist/ was built from them. */
+export function recordCommit() {
+  const commit = currentCommit();
+  if (commit !== undefined && contentOf(commitPath) !== `${commit}\n`) writeFileSync(commitPath, `${commit}\n`);
+}
+
+/** Builds dist/ unless it was built from the current sources. A commit that changes no source only updates the record. */
 export function build() {
-  const marker = join(root, "dist", ".built");
-  if (existsSync(marker) && readFileSync(marker, "utf8") === sourcesDigest()) return;
-  run(process.execPath, [join(root, "scripts", "build.mjs")]);
+  if (isBuilt()) recordCommit();
+  else run(process.execPath, [join(root, "scripts", "build.mjs")]);
 }

@@ -204,6 +204,7 @@ test("the package holds what it needs to run, and the files to deploy it", () =>
   for (const name of ["etcd", "etcdctl", "etcdutl", "quorate"]) {
     expect(paths).toEqual(expect.arrayContaining([`bin/${name}`, `dist/tools/${name}.cjs`]));
   }
+  expect(paths).toContain("dist/tools/commit.txt");
   expect(paths.filter((path) => path.includes("v8cache"))).toEqual([]);
   expect(paths).toEqual(expect.arrayContaining(["deploy/etcd.service", "deploy/etcd.yaml", "deploy/Dockerfile"]));
   expect(paths).toEqual(expect.arrayContaining(["deploy/prometheus-rules.yaml", "deploy/grafana-dashboard.json"]));

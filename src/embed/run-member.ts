@@ -52,6 +52,8 @@ const statusChanged = "grpc service status changed";
 export interface RunOptions {
   readonly settings: Settings;
   readonly platform: Platform;
+  /** The commit that the program was built from, for the server log. */
+  readonly commit?: string;
   /** Replaces the store and the child processes of continuous backup. */
   readonly backupHost?: BackupHost;
   /** Started when the member has opened its data. */
@@ -152,7 +154,10 @@ async function runOnce(options: RunOptions): Promise<RunningMember | undefined> 
     servers.openHttp(routes, grpc, log);
     const peerLocalAddress = settings.gates.SetMemberLocalAddr ? peerLocalAddressOf(values, log) : undefined;
     const startBackups = await prepareBackups(settings, platform, options.backupHost);
-    log.info("starting an etcd server", effectiveConfiguration(settings, peerLocalAddress, platform.disk));
+    log.info("starting an etcd server", {
+      ...effectiveConfiguration(settings, peerLocalAddress, platform.disk),
+      ...(options.commit === undefined ? {} : { "quorate-commit": options.commit }),
+    });
     const discovery = withDiscoveryCallback(discoveryOf(values, platform), options.onWaiting);
     const config = { ...settings.member, ...discovery, peerTls: tls.peerDial, peerLocalAddress };
     if (values["quorate-auto-join"]) {

@@ -23,6 +23,7 @@ import { readUserText } from "../../platform/node/user-file.ts";
 import { FileUrlError } from "../../embed/settings/config-value.ts";
 import { ShadowedVariableError } from "../../embed/settings/environment.ts";
 import { serveFailpoints } from "../../embed/listeners/failpoint-control.ts";
+import { buildCommit } from "./build-commit.ts";
 import { help, usage } from "./help.ts";
 import { createLogger, UnknownLevelError } from "../../embed/logging/logging.ts";
 import { parseLogRotation } from "../../embed/logging/log-rotation.ts";
@@ -107,6 +108,7 @@ async function serve(args: readonly string[]): Promise<void> {
     const options: RunOptions = {
       settings,
       platform,
+      commit: buildCommit(),
       stalls,
       onWaiting: (observe) => manager.waiting(observe, log),
       onStarted: (member) => progress.follow(member),
