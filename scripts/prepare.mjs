@@ -1,5 +1,5 @@
 // npm runs this after an install in a checkout and before it packs one (npm pack, npm install git+…). It builds the package.
-import { build, hasBuildTools, install, root } from "./setup.mjs";
+import { build, hasBuildTools, install, isNpmClone, root, run } from "./setup.mjs";
 
 const { env } = process;
 const isGlobal = env.npm_config_global === "true" || env.npm_config_location === "global";
@@ -17,3 +17,7 @@ else if (isGlobal && env._PACOTE_NO_PREPARE_ !== undefined && env.npm_config_ins
   install();
   build();
 }
+
+// `npm pack URL` runs no postpack script, but the manifest of its temporary clone can be changed.
+if (isNpmClone && env.npm_command === "pack")
+  run(process.execPath, ["scripts/run-ts.mjs", "scripts/release/after-pack.ts", "--in-place"]);

@@ -3,6 +3,7 @@ import { execFileSync } from "node:child_process";
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { sbomPath } from "../sbom/document.ts";
+import { shippedManifest } from "./manifest.ts";
 
 /** Runs `npm pack`. @returns the path of the tarball. */
 export function pack(specifier: string, destination: string): string {
@@ -20,12 +21,15 @@ export function unpack(tarball: string, folder: string): void {
 export function writeArchive(target: string, title: string, scratch: string): void {
   const folder = join(scratch, title);
   unpack(pack(".", scratch), folder);
-  const manifest = JSON.parse(readFileSync("package.json", "utf8")) as object;
-  const shipped = { ...manifest, scripts: undefined, devDependencies: undefined };
-  writeFileSync(join(folder, "package.json"), `${JSON.stringify(shipped, undefined, 2)}\n`);
+  writeFileSync(join(folder, "package.json"), shippedManifest(readFileSync("package.json", "utf8")));
   cpSync(sbomPath, join(folder, "sbom.cdx.json"));
   cpSync("deploy/README.md", join(folder, "README.md"));
+  compress(scratch, title, target);
+}
+
+/** Writes the folder `name` of `parent` as a tarball. With GNU tar, the same files give the same bytes. */
+export function compress(parent: string, name: string, target: string): void {
   const isGnu = execFileSync("tar", ["--version"], { encoding: "utf8" }).includes("GNU");
   const reproducible = isGnu ? ["--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--mtime=@0"] : [];
-  execFileSync("tar", [...reproducible, "-czf", target, "-C", scratch, title]);
+  execFileSync("tar", [...reproducible, "-czf", target, "-C", parent, name]);
 }

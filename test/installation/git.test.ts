@@ -11,6 +11,10 @@ test("the manual's commands install from a git URL, into a project and globally"
     shell.run(command, project);
   await expectWorkingDependency(project);
   await expectWorkingPrograms(shell.globalBin);
+  for (const modules of [join(project, "node_modules"), join(shell.globalBin, "../lib/node_modules")])
+    expect(shell.run(`cat ${modules}/quorate/dist/tools/commit.txt`)).toBe(shell.run("git rev-parse HEAD"));
+  const packed = shell.run("tar -xzOf quorate-*.tgz package/package.json", project);
+  expect(JSON.parse(packed)).not.toHaveProperty("scripts");
 });
 
 test("npx runs a tool from a git URL", async () => {
