@@ -1,6 +1,6 @@
-// npm run package [-- ARGUMENTS]: installs and builds, then writes release/. See release/main.ts.
+// npm run package [-- ARGUMENTS]: installs and builds, then writes release/. See release/package.ts.
 import { build, install, run } from "./setup.mjs";
 
 install();
 build();
-run(process.execPath, ["scripts/run-ts.mjs", "scripts/release/main.ts", ...process.argv.slice(2)]);
+run(process.execPath, ["scripts/run-ts.mjs", "scripts/release/package.ts", ...process.argv.slice(2)]);

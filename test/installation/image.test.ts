@@ -6,7 +6,7 @@ import { parse, stringify } from "yaml";
 import { selectRuntime } from "../../scripts/release/runtime.ts";
 import { eventually } from "../support/eventually.ts";
 import { root } from "../support/process.ts";
-import { lacksRoot, Shell } from "./shell.ts";
+import { type Job, lacksRoot, Shell } from "./shell.ts";
 
 interface Probe {
   readonly httpGet: { readonly host: string; readonly path: string; readonly port: number | string };
@@ -78,6 +78,7 @@ describe.skipIf(lacksRoot)("the image", () => {
   let host: string;
   let pod: Container;
   let inPod: string;
+  let member: Job;
 
   beforeAll(async () => {
     shell = new Shell();
@@ -90,7 +91,7 @@ describe.skipIf(lacksRoot)("the image", () => {
     pod = generatePod(host);
     const volumes = pod.volumeMounts.map(({ mountPath }) => `--volume ${host}${mountPath}:${mountPath}`);
     inPod = `${buildah} run --isolation chroot ${volumes.join(" ")} etcd --`;
-    await shell.start(`${inPod} ${pod.command.join(" ")}`, /ready to serve client requests/);
+    member = await shell.start(`${inPod} ${pod.command.join(" ")}`, /ready to serve client requests/);
   });
 
   afterAll(() => shell[Symbol.asyncDispose]());
@@ -129,9 +130,7 @@ describe.skipIf(lacksRoot)("the image", () => {
     expect(listed).toMatch(/^etcd\..*\.v8cache$[^]*^quorate\..*\.v8cache$/m);
   });
 
-  test("runs as the user etcd", () => {
-    expect(shell.run(`${buildah} run --isolation chroot --user etcd etcd -- quorate --version`)).toContain(
-      "quorate Version",
-    );
+  test("logs that its commit is unknown, because the clone was not built", () => {
+    expect(member.output()).toContain('"quorate-commit":"unknown"');
   });
 });

@@ -1,0 +1,17 @@
+/** The folder of single executables, with their licenses and SBOM. */
+import { cpSync, readFileSync } from "node:fs";
+import { basename, join, resolve } from "node:path";
+import { readSbom, sbomPath, withRuntime, writeSbom } from "../sbom/document.ts";
+import { run } from "./command.ts";
+import type { Runtime } from "./runtime.ts";
+
+/** @param source - a built checkout or the unpacked archive. */
+export function writeExecutables(source: string, runtime: Runtime, folder: string): void {
+  const { bin } = JSON.parse(readFileSync(join(source, "package.json"), "utf8")) as { bin: object };
+  run(["sh", "deploy/make-executables.sh", runtime.program, resolve(folder), ...Object.keys(bin)], { cwd: source });
+  for (const file of ["LICENSE", "dist/THIRD-PARTY-LICENSES.txt", "deploy/etcd.service"]) {
+    cpSync(join(source, file), join(folder, basename(file)));
+  }
+  cpSync(runtime.license, join(folder, "NODE-LICENSE"));
+  writeSbom(join(folder, "sbom.cdx.json"), withRuntime(readSbom(join(source, sbomPath)), runtime.version));
+}

@@ -1,0 +1,56 @@
+/** The files of a release, and where they are published. */
+import { join } from "node:path";
+import { imageTag } from "./version.ts";
+
+export const releaseFolder = "release";
+export const architectures = ["x64", "arm64"] as const;
+
+/** The image's label and the chart's annotation that name the commit. */
+export const commitAnnotation = "org.opencontainers.image.revision";
+
+export interface Release {
+  readonly version: string;
+  readonly tag: string;
+  readonly commit: string;
+  /** OWNER/NAME on GitHub. */
+  readonly repository: string;
+  readonly repositoryUrl: string;
+  /** HOST/PATH, below which the image and the chart are published. */
+  readonly registry: string;
+}
+
+export function describeRelease(version: string, commit: string, repository: string, env: NodeJS.ProcessEnv): Release {
+  // A workflow passes an unset variable as an empty one.
+  const registry = env["RELEASE_REGISTRY"] || `ghcr.io/${repository.toLowerCase()}`;
+  if (!/^[a-z\d.-]+(:\d+)?(\/[a-z\d._-]+)+$/.test(registry))
+    throw new Error(`the registry "${registry}" does not have the form HOST/PATH, in lower case`);
+  const repositoryUrl = `${env["GITHUB_SERVER_URL"] || "https://github.com"}/${repository}`;
+  return { version, tag: `v${version}`, commit, repository, repositoryUrl, registry };
+}
+
+/** kubeadm appends `/etcd` to its image repository. */
+export function imageName({ registry, version }: Release): string {
+  return `${registry}/etcd:${imageTag(version)}`;
+}
+
+export function chartRepository({ registry }: Release): string {
+  return `oci://${registry}/charts`;
+}
+
+export function filesOf({ version }: Release) {
+  const path = (suffix: string): string => join(releaseFolder, `quorate-${version}${suffix}`);
+  return {
+    npmPackage: path(".tgz"),
+    archive: path(".tar.gz"),
+    sbom: path(".cdx.json"),
+    chart: path("-chart.tgz"),
+    executables: (arch: string) => path(`-linux-${arch}.tar.gz`),
+    image: (arch: string) => path(`-image-${arch}.tar`),
+  };
+}
+
+/** Every file but the checksums. */
+export function allFiles(release: Release, arches: readonly string[]): string[] {
+  const { executables, image, ...portable } = filesOf(release);
+  return [...Object.values(portable), ...arches.flatMap((arch) => [executables(arch), image(arch)])];
+}
