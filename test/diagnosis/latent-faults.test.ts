@@ -117,8 +117,8 @@ test("a broken link between the followers, but not a member that is down or rest
   expect(await problemsAfter(0)).toEqual([]);
 });
 
-test.each(["slow-commit", "broken-link"] as const)(
-  "leadership is not transferred to a member with a %s",
+test.each(["slow-commit", "broken-link", "inconsistent-data", "different-history", "second-cluster"] as const)(
+  "leadership is not transferred to a member with the finding %s",
   async (check) => {
     const observation = await observe();
     const member = observation.members.find(({ name }) => name === leader)!;

@@ -203,6 +203,7 @@ export function finish(drafts: readonly Draft[], observation: Observation): Find
     ({ check, severity }) =>
       check === "slow-commit" || check === "broken-link" || (check === "slow-disk" && severity === "critical"),
   );
+  const transfers = observation.members.map(({ name }) => transferAction(name));
   const hosts = (names: Set<string>): string[] => observation.members.filter(({ name }) => names.has(name)).map(hostOf);
   return drafts.map((draft) => {
     const { check, members } = draft;
@@ -223,9 +224,9 @@ export function finish(drafts: readonly Draft[], observation: Observation): Find
       advice = "Do not promote it while its data may differ from the voters'.";
       steps = [statusStep(observation, "Compare its revision with the voters'.")];
     }
-    // While the members' data differs, any of them may hold the only right copy.
+    // While the members' data differs, any of them may hold the only right copy. New members copy the leader's.
     if (differs && (check !== "inconsistent-data" || isolated.size > 0))
-      steps = steps.filter(({ risk }) => risk !== "destructive");
+      steps = steps.filter(({ risk, action }) => risk !== "destructive" && !transfers.includes(action));
     // Such a member would lead worse than a slow one.
     steps = steps.filter(({ action }) => ![...unfit].map(transferAction).includes(action));
     // Such a member would not start again.
