@@ -23,6 +23,11 @@ function componentsOf(path: string): string[] {
   return components.map(({ name, version }) => `${name} ${version}`);
 }
 
+test("the unpacked archive works", async () => {
+  shell.run(`tar -xzf ${released(".tar.gz")}`, shell.home);
+  await expectWorkingPrograms(join(shell.home, title, "bin"));
+});
+
 test("npm installs the archive without a registry", async () => {
   const project = createProject(join(shell.home, "project"));
   shell.run(`npm install --offline --cache ../empty-cache ${released(".tar.gz")}`, project);
