@@ -16,7 +16,7 @@ import { REVISIONS_OF_ANOTHER_HISTORY } from "./shared-revisions.ts";
  */
 export function* compareCreatedKeys(local: BackendReader, newer: BackendReader, meter: WorkMeter): Steps<Set<number>> {
   const last = (yield* reading(() => local.lastRow()))?.main ?? 0;
-  const compacted = readScheduledCompact(local) ?? 0;
+  const compacted = (yield* reading(() => readScheduledCompact(local))) ?? 0;
   const differing = new Set<number>();
   let from: RowPosition | undefined = { main: last + 1, sub: 0 };
   while (from !== undefined && differing.size < REVISIONS_OF_ANOTHER_HISTORY) {

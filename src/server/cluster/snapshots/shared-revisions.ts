@@ -38,6 +38,8 @@ export function* compareSharedRevisions(
   }
   const found = { hasEqual: false, differing: new Set<number>() };
   const [ours, theirs] = [local, newer].map((reader) => new RowCursor(reader, start, end, meter));
+  // The metadata of a pinned view leaves memory when a commit replaces it.
+  const [ourCompaction, theirCompaction] = yield* reading(() => [local, newer].map(compactRevisionOf));
   for (;;) {
     if (ours.needsRows) yield* ours.fill();
     if (theirs.needsRows) yield* theirs.fill();
@@ -46,7 +48,7 @@ export function* compareSharedRevisions(
     if (main === end) return found;
     const order = own.main - other.main || own.sub - other.sub;
     const isEqual = order === 0 && own.checksum === other.checksum;
-    const isCompacted = order !== 0 && main <= (order < 0 ? theirs : ours).compactRevision;
+    const isCompacted = order !== 0 && main <= (order < 0 ? theirCompaction : ourCompaction);
     if (isEqual) found.hasEqual = true;
     else if (!isCompacted && found.differing.size < REVISIONS_OF_ANOTHER_HISTORY) found.differing.add(main);
     if (order <= 0) ours.advance();
@@ -60,7 +62,6 @@ interface Row extends RowPosition {
 
 /** Reads rows in batches, so that both files are read ahead. After the last row, `current` is at the revision `end`. */
 class RowCursor {
-  readonly compactRevision: number;
   readonly #reader: BackendReader;
   readonly #meter: WorkMeter;
   readonly #end: Row;
@@ -69,7 +70,6 @@ class RowCursor {
   readonly #batch: Row[] = [];
 
   constructor(reader: BackendReader, start: number, end: number, meter: WorkMeter) {
-    this.compactRevision = compactRevisionOf(reader);
     this.#reader = reader;
     this.#meter = meter;
     this.#next = { main: start, sub: 0 };
