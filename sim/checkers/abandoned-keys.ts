@@ -2,7 +2,8 @@
  * Checks that a failed Lock or Campaign call leaves no key once its member has a quorum again. A key may stay only if
  *
  * - a call with that key succeeded at its member, whether or not the response arrived;
- * - the member of such a call has stopped or installed a snapshot since, so that a successful retry cannot be ruled out.
+ * - the member of such a call has stopped or installed a snapshot since, so that a successful retry cannot be ruled out;
+ * - such a call has not failed at its member yet, because TCP keep-alive takes longer than the run to find that its client has gone.
  */
 import type { Violation } from "../history/history.ts";
 import type { LockCall, Waiter } from "../history/lock-history.ts";
@@ -11,7 +12,7 @@ import type { LockCall, Waiter } from "../history/lock-history.ts";
 export function checkAbandonedKeys(calls: readonly LockCall[], waiters: readonly Waiter[]): Violation[] {
   return waiters.flatMap(({ key, created, deleted }) => {
     const own = deleted === undefined ? calls.filter((call) => call.key === key) : [];
-    if (own.length === 0 || own.some((call) => call.hasSucceeded || call.isForgotten)) return [];
+    if (own.length === 0 || own.some((call) => call.hasSucceeded || call.isForgotten || call.isHalfOpen)) return [];
     const details = [
       `${key} was created at revision ${created.revision} [${created.at.toFixed(1)}]`,
       `members of its calls: ${own.map(({ memberId }) => memberId.toString(16)).join(", ")}`,

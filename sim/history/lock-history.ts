@@ -38,6 +38,8 @@ export interface LockCall {
   readonly hasSucceeded: boolean;
   /** The member has since stopped or installed a snapshot. */
   readonly isForgotten: boolean;
+  /** It has no deadline, and a partition has dropped the reset of its connection, so its member still serves it. */
+  readonly isHalfOpen: boolean;
 }
 
 export interface LockHistory {

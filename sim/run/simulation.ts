@@ -195,7 +195,10 @@ class Simulation {
   }
 
   #checkAbandonedKeys(): void {
-    const calls = this.#lockCalls.calls(this.#operator.machines.map(({ member }) => member));
+    const calls = this.#lockCalls.calls(
+      this.#operator.machines.map(({ member }) => member),
+      this.#world.internet,
+    );
     const waiters = this.#waiters.filter(({ key }) => key.startsWith(contestPrefix));
     for (const violation of checkAbandonedKeys(calls, waiters)) this.#state.report(violation);
   }

@@ -1,6 +1,7 @@
 /** Records how the Lock and Campaign calls ended at their members. A client cannot tell a failure from a lost response. */
 import type { StreamCall, UnaryCall } from "../../src/grpc/calls.ts";
 import { GrpcServer } from "../../src/grpc/server.ts";
+import type { VirtualInternet } from "../../src/platform/virtual/network.ts";
 import { EventLog } from "../../src/server/contract/event-log.ts";
 import type { Member } from "../../src/server/contract/member.ts";
 import { ServiceContext } from "../../src/server/services/service-context.ts";
@@ -13,6 +14,7 @@ const paths = new Set(["/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign"]
 
 interface Observed {
   readonly key: string;
+  readonly call: UnaryCall;
   member?: Member;
   snapshotsBefore: number;
   hasSucceeded: boolean;
@@ -24,11 +26,12 @@ export class LockCallObserver {
   readonly #snapshots = new WeakMap<EventLog, number>();
 
   /** @param running - the members that run now. */
-  calls(running: readonly (Member | undefined)[]): LockCall[] {
-    return this.#calls.flatMap(({ key, member, snapshotsBefore, hasSucceeded }) => {
+  calls(running: readonly (Member | undefined)[], internet: VirtualInternet): LockCall[] {
+    return this.#calls.flatMap(({ key, call, member, snapshotsBefore, hasSucceeded }) => {
       if (member === undefined) return [];
       const isForgotten = !running.includes(member) || (this.#snapshots.get(member.events) ?? 0) > snapshotsBefore;
-      return [{ key, memberId: member.memberId, hasSucceeded, isForgotten }];
+      const isHalfOpen = call.deadline === undefined && !call.cancelled && internet.isHalfOpen(call.remote);
+      return [{ key, memberId: member.memberId, hasSucceeded, isForgotten, isHalfOpen }];
     });
   }
 
@@ -38,7 +41,12 @@ export class LockCallObserver {
     const follow = (call: UnaryCall, bytes: Uint8Array): void => {
       // A CampaignRequest begins with the same fields.
       const { name, lease } = LockRequest.decode(bytes);
-      const observed: Observed = { key: queueKeyOf(toText(name), lease), snapshotsBefore: 0, hasSucceeded: false };
+      const observed: Observed = {
+        key: queueKeyOf(toText(name), lease),
+        call,
+        snapshotsBefore: 0,
+        hasSucceeded: false,
+      };
       calls.push(observed);
       byCall.set(call, observed);
       const respond = call.respond.bind(call);

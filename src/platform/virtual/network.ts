@@ -13,7 +13,7 @@
  * Like TCP, it never reorders or duplicates bytes.
  */
 import { isIP } from "node:net";
-import type { Address } from "../address.ts";
+import { type Address, addressText } from "../address.ts";
 import { type Connection, type ConnectOptions, type Listener, type Network, NetworkError } from "../network.ts";
 import type { Clock } from "../clock.ts";
 import { SeededRandom } from "./random.ts";
@@ -157,6 +157,14 @@ export class VirtualInternet {
 
   add(connection: VirtualConnection): void {
     this.#connections.add(connection);
+  }
+
+  /** Whether a connection from this address is open only at the accepting end, because its reset was lost. */
+  isHalfOpen(client: Address): boolean {
+    return [...this.#connections].some(
+      ({ remote, peer }) =>
+        addressText(remote) === addressText(client) && peer !== undefined && !this.#connections.has(peer),
+    );
   }
 
   remove(connection: VirtualConnection): void {
