@@ -3,7 +3,7 @@
  *
  * - a call with that key succeeded at its member, whether or not the response arrived;
  * - the member of such a call has stopped or installed a snapshot since, so that a successful retry cannot be ruled out;
- * - such a call has not failed at its member yet, because TCP keep-alive takes longer than the run to find that its client has gone.
+ * - such a call has not failed at its member yet, because the reset of its client was lost. Real TCP keep-alive would end it after 30 s.
  */
 import type { Violation } from "../history/history.ts";
 import type { LockCall, Waiter } from "../history/lock-history.ts";

@@ -24,6 +24,8 @@ export class VirtualConnection implements Connection {
   peer: VirtualConnection | undefined;
   /** Bytes written here and not yet delivered to the peer. */
   waitingBytes = 0;
+  /** The other end has closed, and a cut link has dropped its reset. */
+  hasMissedReset = false;
   readonly #internet: VirtualInternet;
   readonly #clock: ProcessClock;
   #handlers: ConnectionHandlers | undefined;
@@ -175,7 +177,8 @@ export class VirtualConnection implements Connection {
     const { peer } = this;
     if (peer === undefined) return;
     this.#afterLinkDelay(peer, () => {
-      if (!this.#internet.isOpen(this.host, peer.host) || peer.#isClosed) return;
+      peer.hasMissedReset = !this.#internet.isOpen(this.host, peer.host);
+      if (peer.hasMissedReset || peer.#isClosed) return;
       peer.#arrive(() => peer.#close(new NetworkError("ECONNRESET", "connection reset by peer")));
     });
   }

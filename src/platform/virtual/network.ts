@@ -162,8 +162,7 @@ export class VirtualInternet {
   /** Whether a connection from this address is open only at the accepting end, because its reset was lost. */
   isHalfOpen(client: Address): boolean {
     return [...this.#connections].some(
-      ({ remote, peer }) =>
-        addressText(remote) === addressText(client) && peer !== undefined && !this.#connections.has(peer),
+      ({ remote, hasMissedReset }) => hasMissedReset && addressText(remote) === addressText(client),
     );
   }
 
