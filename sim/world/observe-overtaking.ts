@@ -25,6 +25,7 @@ import { type Undo, wrap } from "./wrap.ts";
 interface Submission {
   readonly term: number;
   readonly submitted: number;
+  /** The last receipt, because a former leader forwards the proposal again. */
   received?: number;
   isPosted?: boolean;
 }
@@ -103,7 +104,7 @@ export class OvertakingObserver {
         return push.call(this, message);
       }),
       wrap(Consensus.prototype, "receive", function (this: Consensus, receive, message) {
-        for (const submission of submissionsIn(message)) submission.received ??= position++;
+        for (const submission of submissionsIn(message)) submission.received = position++;
         return receive.call(this, message);
       }),
     ];
