@@ -104,3 +104,16 @@ test("a watch may be cancelled only if its next revision is compacted", () => {
     "needs only",
   );
 });
+
+test("a resumed watch may be cancelled if the revision after its last event is compacted", () => {
+  const cancelledAt = (compactRevision: number, isResumed: boolean) => {
+    const response = { ...events(put("a", 5)), revision: 100 };
+    return problems([created, response, { kind: "cancelled", at: 0, compactRevision }], {
+      startRevision: 5,
+      isResumed,
+    });
+  };
+  expect(cancelledAt(50, true)).toEqual([]);
+  expect(cancelledAt(50, false)[0]).toContain("needs only");
+  expect(cancelledAt(5, true)[0]).toContain("needs only");
+});

@@ -40,6 +40,8 @@ class WatchCheck {
   readonly #context: WatchContext;
   /** All earlier revisions have been delivered. Undefined until the start revision is known. */
   #next: number | undefined;
+  /** Where a resumed watch would start, if a header has moved `#next` beyond that. */
+  #resumesAt: number | undefined;
   /** The last revision of the previous message, if that was a fragment. */
   #openFragment: number | undefined;
 
@@ -76,11 +78,13 @@ class WatchCheck {
         return this.#checkEvents(message);
       case "progress":
         return this.#checkProgress(message.revision);
-      case "cancelled":
-        if (message.compactRevision > 0 && this.#next !== undefined && message.compactRevision <= this.#next - 1) {
-          return `cancelled for a compaction at ${message.compactRevision}, but it needs only the revisions from ${this.#next}`;
+      case "cancelled": {
+        const needed = this.#resumesAt ?? this.#next;
+        if (message.compactRevision > 0 && needed !== undefined && message.compactRevision < needed) {
+          return `cancelled for a compaction at ${message.compactRevision}, but it needs only the revisions from ${needed}`;
         }
         return undefined;
+      }
     }
   }
 
@@ -117,6 +121,7 @@ class WatchCheck {
     const missed = this.#missing(next, revision + 1);
     if (missed !== undefined) return `${source} at ${revision} is premature: ${missed}`;
     this.#next = Math.max(next, revision + 1);
+    this.#resumesAt = source === "header" && this.#watch.isResumed === true ? next : undefined;
     return undefined;
   }
 

@@ -194,6 +194,8 @@ export interface WatchRecord extends KeyRange {
   /** 0 starts after the current revision. */
   readonly startRevision: number;
   readonly withPrevious?: boolean | undefined;
+  /** After a lost stream, its client continues after the last event or bookmark, like etcd's Go client. */
+  readonly isResumed?: boolean | undefined;
   /** When the create request was sent. */
   readonly call: number;
   readonly messages: readonly WatchMessage[];

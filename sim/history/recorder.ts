@@ -153,7 +153,7 @@ export class RecordingClient {
 
   /** Records a watch of the client library, which resumes after a lost stream. `options.startRevision` must not be 0. */
   watchWith(watcher: Watches, range: KeyRange, options: WatchOptions): Watch {
-    const { add } = this.#watchRecord(range, options);
+    const { add } = this.#watchRecord(range, { ...options, isResumed: true });
     const request = {
       key: toBytes(range.key),
       rangeEnd: toBytes(range.end ?? ""),
@@ -162,7 +162,7 @@ export class RecordingClient {
     return watcher.watch(request, { response: add, closed: () => undefined });
   }
 
-  #watchRecord(range: KeyRange, options: WatchOptions) {
+  #watchRecord(range: KeyRange, options: WatchOptions & Pick<WatchRecord, "isResumed">) {
     const { now, recording } = this.#options;
     const messages: WatchMessage[] = [];
     const record: WatchRecord = {
