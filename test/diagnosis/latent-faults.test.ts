@@ -117,7 +117,7 @@ test("a broken link between the followers, but not a member that is down or rest
   expect(await problemsAfter(0)).toEqual([]);
 });
 
-test.each(["slow-commit", "broken-link", "inconsistent-data", "different-history", "second-cluster"] as const)(
+test.each(["slow-commit", "broken-link", "inconsistent-data", "different-history", "second-cluster", "alarm"] as const)(
   "leadership is not transferred to a member with the finding %s",
   async (check) => {
     const observation = await observe();
@@ -133,6 +133,8 @@ test.each(["slow-commit", "broken-link", "inconsistent-data", "different-history
       steps,
     };
     expect(finish([slow], observation)[0].commands).toEqual([expect.stringContaining("move-leader")]);
-    expect(finish([slow, { ...slow, check, members: followers, steps: [] }], observation)[0].commands).toEqual([]);
+    const summary = check === "alarm" ? `The CORRUPT alarm is raised for ${followers.join(" and ")}` : "";
+    const other = { ...slow, check, summary, members: followers, steps: [] };
+    expect(finish([slow, other], observation)[0].commands).toEqual([]);
   },
 );

@@ -227,8 +227,9 @@ export function finish(drafts: readonly Draft[], observation: Observation): Find
     // While the members' data differs, any of them may hold the only right copy. New members copy the leader's.
     if (differs && (check !== "inconsistent-data" || isolated.size > 0))
       steps = steps.filter(({ risk, action }) => risk !== "destructive" && !transfers.includes(action));
-    // Such a member would lead worse than a slow one.
-    steps = steps.filter(({ action }) => ![...unfit].map(transferAction).includes(action));
+    // Such a member would lead worse than a slow one. A comparison of the data overrides what the alarm names.
+    const avoided = check === "inconsistent-data" ? [...unfit] : [...unfit, ...corrupt];
+    steps = steps.filter(({ action }) => !avoided.map(transferAction).includes(action));
     // Such a member would not start again.
     steps = steps.filter(({ action, host }) => !(action.startsWith(restartAction) && hosts(unloadable).includes(host)));
     const { pod } = observation.shell;
