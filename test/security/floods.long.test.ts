@@ -1,5 +1,5 @@
 /**
- * HTTP/2 floods and bombs against a running member with default limits. Each is sent over a real socket as fast as the
+ * HTTP/2 floods and bombs against a running member. Each is sent over a real socket as fast as the
  * member reads. Afterwards the member must serve other clients, have grown little, and have logged no error.
  */
 import { readFileSync } from "node:fs";
@@ -30,7 +30,8 @@ const sockets: Socket[] = [];
 
 beforeAll(async () => {
   folder = temporaryFolder();
-  server = await ServerProcess.start({ dataDir: `${folder}/data` });
+  // The floods are sized for a client budget of 512 MiB. Without a limit, the budget depends on the machine.
+  server = await ServerProcess.start({ dataDir: `${folder}/data`, args: ["--quorate-memory-limit=2GiB"] });
   await withClient(server.endpoint, (client) => put(client, "a", "1"));
 });
 
