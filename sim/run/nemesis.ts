@@ -33,6 +33,8 @@ export interface NemesisParts {
 }
 
 export class Nemesis {
+  /** When the last fault ended. That is after {@link end} if a member was still shutting down then. */
+  quietSinceMs = Infinity;
   readonly #parts: NemesisParts;
   readonly #reverts = new Set<Revert>();
   #isOver = false;
@@ -60,6 +62,7 @@ export class Nemesis {
     for (const revert of this.#reverts) revert();
     this.#reverts.clear();
     const { world } = this.#parts;
+    this.quietSinceMs = world.nowMs;
     // Cancel the power failures that are waiting for a disk operation.
     for (const { drive } of world.machines) drive.crashAt(Infinity, () => undefined);
     world.internet.healAll();
@@ -75,7 +78,9 @@ export class Nemesis {
 
   #revertAfter(forMs: number, revert: Revert): void {
     const once = (): void => {
-      if (this.#reverts.delete(once)) revert();
+      if (!this.#reverts.delete(once)) return;
+      if (this.#isOver) this.quietSinceMs = this.#parts.world.nowMs;
+      revert();
     };
     this.#reverts.add(once);
     this.#parts.world.scheduler.after(forMs, once);

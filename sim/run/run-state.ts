@@ -11,8 +11,6 @@ export class RunState {
   readonly eventLog: string[] = [];
   /** When the first violation was reported. */
   failedAtMs: number | undefined;
-  /** When the last fault ended. */
-  quietSinceMs = Infinity;
   /** Set when the members are shut down. They are not restarted after that, and the watchers and the operator stop. */
   isOver = false;
   readonly #world: World;

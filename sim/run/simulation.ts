@@ -177,7 +177,6 @@ class Simulation {
     await state.runUntil(() => world.nowMs >= this.#plan.durationMs);
     if (!state.hasFailed) {
       this.#nemesis.end();
-      state.quietSinceMs = world.nowMs;
       state.eventLog.push(`[${world.nowMs.toFixed(0)}] the faults are over`);
       await this.#finalChecks.run(Promise.all(work));
     }
@@ -209,7 +208,7 @@ class Simulation {
     this.#overQuota.markUnknown(recording.operations);
     this.#options.onHistory?.(recording);
     const { violations, isUndecided, undecided } = checkHistory(recording, {
-      leases: { clockDrift, quietSince: state.quietSinceMs, slackMs: leaseSlackMs },
+      leases: { clockDrift, quietSince: this.#nemesis.quietSinceMs, slackMs: leaseSlackMs },
       compactedAt: this.#plan.age?.revision,
       hints: this.#revisions,
       hasOvertaken: (later, earlier) => this.#overtaking.hasOvertaken(later, earlier),
