@@ -60,7 +60,7 @@ export class Lineage {
     const hadIntactRows = !receiver.isWrong && !isNew && receiver.program !== "upstream";
     receiver.isContradicted = isWrong && hasOneWrongVote && (hadIntactRows || receiver.isContradicted === true);
     Object.assign(receiver, { isWrong, isUndetectable, source: this.leader });
-    this.#markUndetectable();
+    this.#markUndetectable(this.leader);
   }
 
   /** An upstream member forgets that it received a snapshot. */
@@ -69,11 +69,12 @@ export class Lineage {
     member.isUndetectable ||= member.program === "upstream" && this.wrongCopies.includes(member);
   }
 
-  #markUndetectable(): void {
+  /** @param sender - has just sent a snapshot. It does not pass on its dispute, so its replaced rows are no witness. */
+  #markUndetectable(sender?: string): void {
     const { wrongCopies } = this;
     const hasWitness = this.members.some(
-      ({ isWrong, isLearner, program, isContradicted }) =>
-        (!isWrong || isContradicted === true) && (!isLearner || program === "quorate"),
+      ({ name, isWrong, isLearner, program, isContradicted }) =>
+        (!isWrong || (isContradicted === true && name !== sender)) && (!isLearner || program === "quorate"),
     );
     // On the peer port, an upstream copy looks like any other member.
     const hasUpstreamCopy = wrongCopies.some(({ program }) => program === "upstream");

@@ -17,8 +17,8 @@ import {
 } from "./sequences.ts";
 import { withVirtualDeployment } from "./virtual-deployment.ts";
 
-/** With corruption: 2, 5 and 19. Without: 11 and 17. */
-const sample = [2, 5, 11, 17, 19];
+/** With corruption: 2, 5 and 19. Without: 11 and 17. In 13395038, a new member copies a disputed leader. */
+const sample = [2, 5, 11, 17, 19, 13395038];
 
 function selectedSeeds(range: string | undefined): number[] {
   if (range === undefined) return sample;
