@@ -2,6 +2,7 @@
  * Records where one put overtakes another as it would in etcd, for `checkers/write-order.ts`:
  *
  * - The client sends calls that waited for its connection in any order. Their stream IDs show that order.
+ * - A client that has used up its stream IDs opens another connection, while calls are in flight on the old one.
  * - The failpoint `afterIsMemberExist` delays one call and not the next.
  * - Without a stream, a follower forwards proposals in concurrent POST requests. Source: etcd rafthttp/pipeline.go.
  *
@@ -37,7 +38,7 @@ export class OvertakingObserver {
   readonly #streams = new Map<string, Http2Stream>();
 
   hasOvertaken(later: string, earlier: string): boolean {
-    if (this.#wasSentBefore(later, earlier)) return true;
+    if (this.#wereSentUnordered(later, earlier)) return true;
     if (this.#arrivedDuringSleep.get(earlier)?.has(later) === true) return true;
     const [first, second] = [this.#submissions.get(earlier), this.#submissions.get(later)];
     if (first?.received === undefined || second?.received === undefined) return false;
@@ -49,9 +50,10 @@ export class OvertakingObserver {
     return [...this.#observeArrivals(), ...this.#observeForwarding()];
   }
 
-  #wasSentBefore(one: string, other: string): boolean {
-    const [first, second] = [this.#streams.get(one), this.#streams.get(other)];
-    return first !== undefined && first.session === second?.session && first.id < second.id;
+  #wereSentUnordered(later: string, earlier: string): boolean {
+    const [first, second] = [this.#streams.get(earlier), this.#streams.get(later)];
+    if (first === undefined || second === undefined) return false;
+    return first.session !== second.session || second.id < first.id;
   }
 
   #observeArrivals(): Undo[] {
