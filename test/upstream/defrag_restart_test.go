@@ -2,7 +2,6 @@
 package robustness
 
 import (
-	"context"
 	"slices"
 	"testing"
 
@@ -34,19 +33,5 @@ func TestRestartAfterDefragCrash(t *testing.T) {
 	cluster, err := e2e.NewEtcdProcessCluster(t.Context(), t, e2e.WithConfig(&scenario.Cluster))
 	require.NoError(t, err)
 	defer forcestopCluster(cluster)
-	for _, member := range cluster.Procs {
-		go drainProxyErrors(t.Context(), member.PeerProxy().Error())
-	}
 	runScenario(t.Context(), t, scenario, log, cluster)
-}
-
-// The suite never reads a proxy's error channel. Once it is full, the next failed dial blocks the accept loop for good.
-func drainProxyErrors(ctx context.Context, errors <-chan error) {
-	for {
-		select {
-		case <-errors:
-		case <-ctx.Done():
-			return
-		}
-	}
 }

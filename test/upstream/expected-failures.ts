@@ -91,6 +91,14 @@ export const expectedFailures: readonly ExpectedFailure[] = [
     mayPass: true,
   },
   {
+    tests: ["TestV3MetricsInsecure", "TestV3MetricsSecure"],
+    reason:
+      "Sends SIGTERM to a watching etcdctl, and reads the count of cancelled watches once, without waiting for the exit. " +
+      "The evidence is that the first five were counted, and that the next read still has five.",
+    evidence: /(?:grpc_code="Canceled",grpc_method="Watch".*\} 5\b[^]*?){2}\(expected "grpc_server_handled_total/,
+    mayPass: true,
+  },
+  {
     tests: ["TestCtlV3AuthFromKeyPerm"],
     reason:
       "Logs in over 50 times within 15 s. quorate's bcrypt is JavaScript and takes twice the time of upstream's, so a slow " +

@@ -15,7 +15,7 @@ const usage = `usage: npm run test:upstream -- [OPTIONS] [TEST[/SUBTEST]...]    
   --ci           run the selection for CI
   --list         print the names of the tests
   --repeat N     run each test N times
-  --jobs N       run N tests concurrently (default 1)
+  --jobs N       run N tests concurrently, except those that assert throughput or latency (default 1)
   --apply-ahead  run the members of the robustness scenarios with --quorate-apply-ahead
   --bin-dir DIR  where etcd, etcdctl and etcdutl are (default bin)
   --logs DIR     where the output of each run is kept, with the server logs (default .cache/upstream)`;
@@ -33,6 +33,8 @@ const flags = {
 
 const defaultTimeoutSeconds = 600;
 const attemptsMax = 5;
+/** Tests that require a minimum throughput or a maximum latency. They run last, one at a time. */
+const timedTests = /^Test(?:Robustness|WatchDelay)/;
 const peers = resolve(process.env["QUORATE_PEERS"] ?? "node_modules/.cache/peers");
 
 interface Run {
@@ -91,8 +93,7 @@ function find(suites: readonly Suite[], name: string): { suite: Suite; test: str
 async function runAll(runs: readonly Run[], jobs: number, binDir: string): Promise<number> {
   const counts = { passed: 0, "failed as expected": 0, excluded: 0, failed: 0 };
   const failures: string[] = [];
-  const queue = runs.values();
-  const work = async (): Promise<void> => {
+  const work = async (queue: Iterable<Run>): Promise<void> => {
     for (const run of queue) {
       const exclusion = exclusions.find(({ test }) => `${run.test}/`.startsWith(`${test}/`));
       if (exclusion !== undefined) {
@@ -105,7 +106,9 @@ async function runAll(runs: readonly Run[], jobs: number, binDir: string): Promi
       failures.push(...problems.map((problem) => `${problem}: ${run.logFile}`));
     }
   };
-  await Promise.all(Array.from({ length: jobs }, work));
+  const shared = runs.filter(({ test }) => !timedTests.test(test)).values();
+  await Promise.all(Array.from({ length: jobs }, () => work(shared)));
+  await work(runs.filter(({ test }) => timedTests.test(test)));
   const totals = Object.entries(counts).map(([outcome, count]) => `${count} ${outcome}`);
   console.log([...failures, totals.join(", ")].join("\n"));
   return counts.failed === 0 ? 0 : 1;

@@ -73,6 +73,8 @@ function build(name: string, reported: Version, additions: readonly string[] = [
     const module = join(folder, "tests");
     copyModule(directory, module);
     completeBlackhole(module, wanted);
+    drainProxyErrors(module);
+    if (name === "e2e") lengthenBlackhole(module);
     for (const file of additions) writeFileSync(join(module, name, file), read(file));
     compile(join(module, name), reported);
   });
@@ -97,13 +99,30 @@ function copyModule(directory: string, target: string): void {
  */
 function completeBlackhole(module: string, version: string): void {
   const file = join(module, "robustness/failpoint/network.go");
-  const source = readFileSync(file, "utf8");
-  if (source.includes("PauseClose()")) return;
-  const patched = source.replace(/^\t(\w+)\.BlackholeTx\(\)$/m, "\t$1.PauseClose()\n\tdefer $1.UnpauseClose()\n$&");
-  if (patched === source) throw new Error(`found no call of BlackholeTx in ${file}`);
+  if (readFileSync(file, "utf8").includes("PauseClose()")) return;
+  patch(file, /^\t(\w+)\.BlackholeTx\(\)$/m, "\t$1.PauseClose()\n\tdefer $1.UnpauseClose()\n$&");
   // A changed requirement makes Go resolve all others. The suites do not import the cache module, which a proxy may lack.
   runGo(["mod", "edit", `-require=go.etcd.io/etcd/pkg/v3@${version}`, "-droprequire=go.etcd.io/etcd/cache/v3"], module);
-  writeFileSync(file, patched);
+}
+
+/**
+ * The e2e tests end a partition when the member lags just enough to need a snapshot, and then wait for that snapshot. But quorate queues
+ * up to 256 messages while it checks a peer whose connection was lost, and the member may catch up from those. See peer-gate.ts.
+ */
+function lengthenBlackhole(module: string): void {
+  patch(join(module, "robustness/failpoint/network.go"), /> int64\(minEntriesToGuarantee\)/, "$&+256");
+}
+
+/** The suites never read a proxy's error channel. Once it is full, the next failed dial blocks the accept loop for good. */
+function drainProxyErrors(module: string): void {
+  const drain = "go func(p proxy.Server) { for { select { case <-p.Error(): case <-p.Done(): return } } }(ep.proxy)";
+  patch(join(module, "framework/e2e/etcd_process.go"), /case <-ep\.proxy\.Ready\(\):/, `$& ${drain}`);
+}
+
+function patch(file: string, pattern: RegExp, replacement: string): void {
+  const source = readFileSync(file, "utf8");
+  if (!pattern.test(source)) throw new Error(`found no match of ${pattern} in ${file}`);
+  writeFileSync(file, source.replace(pattern, replacement));
 }
 
 function compile(directory: string, reported: Version): void {
