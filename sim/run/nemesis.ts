@@ -182,6 +182,7 @@ export class Nemesis {
           machine.kill();
           machine.replaceDrive(world.machines.length * 7 + machine.boots);
           operator.markCorrupt(machine);
+          operator.emptied.add(machine);
           operator.replaceLost(machine);
           await Promise.resolve();
         });
