@@ -33,8 +33,6 @@ const flags = {
 
 const defaultTimeoutSeconds = 600;
 const attemptsMax = 5;
-/** Tests that require a minimum throughput or a maximum latency. They run last, one at a time. */
-const timedTests = /^Test(?:Robustness|WatchDelay)/;
 const peers = resolve(process.env["QUORATE_PEERS"] ?? "node_modules/.cache/peers");
 
 interface Run {
@@ -106,12 +104,17 @@ async function runAll(runs: readonly Run[], jobs: number, binDir: string): Promi
       failures.push(...problems.map((problem) => `${problem}: ${run.logFile}`));
     }
   };
-  const shared = runs.filter(({ test }) => !timedTests.test(test)).values();
+  const shared = runs.filter((run) => !isTimed(run)).values();
   await Promise.all(Array.from({ length: jobs }, () => work(shared)));
-  await work(runs.filter(({ test }) => timedTests.test(test)));
+  await work(runs.filter(isTimed));
   const totals = Object.entries(counts).map(([outcome, count]) => `${count} ${outcome}`);
   console.log([...failures, totals.join(", ")].join("\n"));
   return counts.failed === 0 ? 0 : 1;
+}
+
+/** Whether the test requires a minimum throughput or a maximum latency. These run last, one at a time. */
+function isTimed({ test }: Run): boolean {
+  return /^Test(?:Robustness|WatchDelay)/.test(test) || withUpstreamEtcdctl.includes(test);
 }
 
 async function runOne(run: Run, binDir: string, attempt = 1): Promise<Verdict> {
