@@ -6,7 +6,8 @@ import { Backend } from "../../src/storage/backend/backend.ts";
 import { buckets } from "../../src/storage/backend/bucket.ts";
 import { metaKeys } from "../../src/storage/backend/schema.ts";
 import type { OptionalInvariant } from "../checkers/raft-invariants.ts";
-import type { ClusterFaultKind, DrawOptions } from "../plan/draw.ts";
+import type { ClusterFaultKind } from "../plan/cluster-faults.ts";
+import type { DrawOptions } from "../plan/draw.ts";
 import { type Undo, wrap } from "../world/wrap.ts";
 
 export type PlanHints = Partial<Omit<DrawOptions, "seed" | "minutes">>;
