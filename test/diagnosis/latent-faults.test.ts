@@ -1,6 +1,8 @@
 /** Faults that no client notices yet, on members in virtual time. Doctor reports each until it is repaired. */
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { Metrics } from "../../src/base/metrics-reader.ts";
 import { NetworkError } from "../../src/platform/network.ts";
+import { checkConflicts, remedyFor } from "../../src/tools/diagnosis/checks/corrupt-members.ts";
 import { type Draft, finish, moveLeaderSteps } from "../../src/tools/diagnosis/checks/remedies.ts";
 import { diagnose } from "../../src/tools/diagnosis/diagnose.ts";
 import { Inspector } from "../../src/tools/diagnosis/inspector.ts";
@@ -117,7 +119,7 @@ test("a broken link between the followers, but not a member that is down or rest
   expect(await problemsAfter(0)).toEqual([]);
 });
 
-test.each(["slow-commit", "broken-link", "inconsistent-data", "different-history", "second-cluster", "alarm"] as const)(
+test.each(["slow-commit", "broken-link", "inconsistent-data", "different-history", "second-cluster"] as const)(
   "leadership is not transferred to a member with the finding %s",
   async (check) => {
     const observation = await observe();
@@ -133,8 +135,38 @@ test.each(["slow-commit", "broken-link", "inconsistent-data", "different-history
       steps,
     };
     expect(finish([slow], observation)[0].commands).toEqual([expect.stringContaining("move-leader")]);
-    const summary = check === "alarm" ? `The CORRUPT alarm is raised for ${followers.join(" and ")}` : "";
-    const other = { ...slow, check, summary, members: followers, steps: [] };
-    expect(finish([slow, other], observation)[0].commands).toEqual([]);
+    expect(finish([slow, { ...slow, check, members: followers, steps: [] }], observation)[0].commands).toEqual([]);
+  },
+);
+
+test.each(["the leader", "a follower", "the other follower", "no member"])(
+  "while CORRUPT names %s, only a comparison of the data justifies a leadership transfer",
+  async (named) => {
+    const healthy = await observe();
+    const idOf = (name: string): string => healthy.members.find((member) => member.name === name)!.id;
+    const name = { "the leader": leader, "a follower": followers[0], "the other follower": followers[1] }[named];
+    const alarm = name === undefined ? "alarm:CORRUPT" : `memberID:${BigInt(`0x${idOf(name)}`)} alarm:CORRUPT`;
+    const rejection = new Metrics(
+      `quorate_server_snapshot_conflict{From="${idOf(leader)}",verified="true"} 1\nquorate_network_snapshot_backoff_seconds 5\n`,
+    );
+    const hashes = names.map((name) => ({ id: idOf(name), name, revision: 1, hash: Number(name === leader) }));
+    const transfersWith = (errors: string[]): Record<string, boolean> => {
+      const members = healthy.members.map((member) => ({
+        ...member,
+        status: { ...member.status!, errors },
+        metrics: member.name === followers[0] ? rejection : member.metrics,
+      }));
+      const observation = { ...healthy, members };
+      const slow = members.find(({ name }) => name === leader)!;
+      const hasTransfer = (steps: Draft["steps"]): boolean =>
+        steps.some(({ commands }) => commands.join().includes("move-leader"));
+      return {
+        slowLeader: hasTransfer(moveLeaderSteps(slow, observation, [slow])),
+        rejectedSnapshot: hasTransfer(checkConflicts(observation, true)[0].steps),
+        outvotedLeader: hasTransfer(remedyFor(hashes, observation).steps),
+      };
+    };
+    expect(transfersWith([])).toEqual({ slowLeader: true, rejectedSnapshot: true, outvotedLeader: true });
+    expect(transfersWith([alarm])).toEqual({ slowLeader: false, rejectedSnapshot: false, outvotedLeader: true });
   },
 );

@@ -15,7 +15,16 @@ import {
   isUpstream,
   snapshotBackoffMs,
 } from "./copies.ts";
-import { change, type Draft, hostOf, logStep, moveLeaderSteps, replaceStep, thisMachine } from "./remedies.ts";
+import {
+  change,
+  type Draft,
+  hostOf,
+  logStep,
+  moveLeaderSteps,
+  replaceStep,
+  thisMachine,
+  transferSteps,
+} from "./remedies.ts";
 
 type Remedy = Pick<Draft, "evidence" | "advice" | "steps">;
 
@@ -67,7 +76,7 @@ export function remedyFor(hashes: readonly MemberHash[], observation: Observatio
     evidence,
     advice: `The majority contradicts ${namesOf(corrupt)}: that data is probably corrupt.`,
     steps: [
-      ...corrupt.flatMap((member) => moveLeaderSteps(member, observation, unfit)),
+      ...corrupt.flatMap((member) => transferSteps(member, observation, unfit)),
       ...corrupt.map((member) =>
         (canRepair && !isUpstream(member) ? repairStep : readdStep)(member, observation, condition),
       ),
@@ -154,7 +163,7 @@ function stepsInTie(
 ): Step[] {
   const condition = conditionFor(right);
   const unfit = observation.members.filter((member) => !right.includes(member));
-  const transfers = wrong.filter(isLeader).flatMap((leader) => moveLeaderSteps(leader, observation, unfit));
+  const transfers = wrong.filter(isLeader).flatMap((leader) => transferSteps(leader, observation, unfit));
   return [
     ...transfers.map(({ commands, consequence }) =>
       change("low", thisMachine, `Only ${condition}, transfer leadership with \`${commands[0]}\`.`, consequence),

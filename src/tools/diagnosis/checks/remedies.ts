@@ -1,4 +1,5 @@
 /** Steps that several checks suggest, and the rules that keep one finding's remedy from making another problem worse. */
+import { alarmsOf } from "../alarms.ts";
 import { downloadCommand, kubectl, kubectlMachine, podBackupDirectory, relocated } from "../chart-pods.ts";
 import {
   addressOf,
@@ -139,8 +140,18 @@ export function replaceStep(member: ObservedMember, observation: Observation, co
 
 const transferAction = (name: string): string => `Transfer leadership to ${name}.`;
 
-/** Empty unless `member` leads and a voter that is not `affected` can take over. */
+/** Empty during a CORRUPT alarm: it may name the wrong member or none, and new members copy the leader's data. */
 export function moveLeaderSteps(
+  member: ObservedMember,
+  observation: Observation,
+  affected: readonly ObservedMember[],
+): Step[] {
+  const hasCorruptAlarm = observation.members.flatMap(alarmsOf).some(({ type }) => type === "CORRUPT");
+  return hasCorruptAlarm ? [] : transferSteps(member, observation, affected);
+}
+
+/** Empty unless `member` leads and a voter that is not `affected` can take over. Call it only after comparing the data. */
+export function transferSteps(
   member: ObservedMember,
   observation: Observation,
   affected: readonly ObservedMember[],
@@ -227,9 +238,8 @@ export function finish(drafts: readonly Draft[], observation: Observation): Find
     // While the members' data differs, any of them may hold the only right copy. New members copy the leader's.
     if (differs && (check !== "inconsistent-data" || isolated.size > 0))
       steps = steps.filter(({ risk, action }) => risk !== "destructive" && !transfers.includes(action));
-    // Such a member would lead worse than a slow one. A comparison of the data overrides what the alarm names.
-    const avoided = check === "inconsistent-data" ? [...unfit] : [...unfit, ...corrupt];
-    steps = steps.filter(({ action }) => !avoided.map(transferAction).includes(action));
+    // Such a member would lead worse than a slow one.
+    steps = steps.filter(({ action }) => ![...unfit].map(transferAction).includes(action));
     // Such a member would not start again.
     steps = steps.filter(({ action, host }) => !(action.startsWith(restartAction) && hosts(unloadable).includes(host)));
     const { pod } = observation.shell;
