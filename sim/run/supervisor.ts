@@ -1,5 +1,6 @@
 /** Restarts members that exit, and reports the exits and errors that no injected fault explains. */
 import { CrashedError, type SeededRandom } from "../../src/platform/virtual/index.ts";
+import { UsedIdError } from "../../src/server/contract/start-error.ts";
 import type { Ending, Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
 import { FailedRead } from "./disk-reads.ts";
@@ -42,7 +43,7 @@ export class Supervisor {
     if (ending.kind === "removed") operator.noteRemoved(machine);
     if (ending.kind === "bug" && !(ending.error instanceof FailedRead)) {
       this.#report(`${name} crashed with an unexpected error`, stackOf(ending.error));
-    } else if (operator.emptied.has(machine)) {
+    } else if (operator.emptied.has(machine) && isRefusal(ending)) {
       // It may refuse to start, or stop as soon as a peer recognizes its ID.
     } else if (ending.kind === "fatal" && !isInjectedDiskError(ending.error)) {
       this.#report(`${name} exited with a fatal error, although its disk works`, stackOf(ending.error));
@@ -63,6 +64,10 @@ export class Supervisor {
   #report(message: string, details: readonly string[]): void {
     this.#parts.state.report({ checker: "process", message, details });
   }
+}
+
+function isRefusal(ending: Ending): boolean {
+  return ending.kind === "refused" || (ending.kind === "fatal" && ending.error instanceof UsedIdError);
 }
 
 function stackOf(error: unknown): string[] {
