@@ -60,7 +60,7 @@ export class Lineage {
     const hadIntactRows = !receiver.isWrong && !isNew && receiver.program !== "upstream";
     receiver.isContradicted = isWrong && hasOneWrongVote && (hadIntactRows || receiver.isContradicted === true);
     Object.assign(receiver, { isWrong, isUndetectable, source: this.leader });
-    this.#markUndetectable(this.leader);
+    this.#markUndetectable(isNew ? this.leader : undefined);
   }
 
   /** An upstream member forgets that it received a snapshot. */
@@ -69,7 +69,7 @@ export class Lineage {
     member.isUndetectable ||= member.program === "upstream" && this.wrongCopies.includes(member);
   }
 
-  /** @param sender - has just sent a snapshot. It does not pass on its dispute, so its replaced rows are no witness. */
+  /** @param sender - has just sent a new member a snapshot. It does not pass on its dispute, so its replaced rows are no witness. */
   #markUndetectable(sender?: string): void {
     const { wrongCopies } = this;
     const hasWitness = this.members.some(
