@@ -1,6 +1,6 @@
 /** Compares the observations of two clusters. */
 import type { Observation } from "./observation.ts";
-import { type Aspect, intended, type Rule, type Setting, variations } from "./tolerated.ts";
+import { type Aspect, intended, type Rule, type Setting, upstreamOnlyRaces, variations } from "./tolerated.ts";
 
 /** Separates a prompt end from the request timeout, and allows for elections and a busy machine. */
 const toleranceMs = 4000;
@@ -45,6 +45,9 @@ export function compare(
 ): Comparison {
   const groups = new Map<string, string[]>();
   const applied = new Map<string, number>();
+  const races = isControl
+    ? [...variations, ...upstreamOnlyRaces, ...intended.filter(({ isRace }) => isRace)]
+    : variations;
   for (const [at, upstream] of upstreams.entries()) {
     const ours = others[at];
     let aspects = differingAspects(upstream, ours);
@@ -53,7 +56,7 @@ export function compare(
       aspects = aspects.filter((aspect) => !rule.aspects.includes(aspect));
       return aspects.length < before;
     };
-    for (const rule of [...variations, ...intended.filter(({ isRace }) => isControl && isRace)]) {
+    for (const rule of races) {
       if (covers(rule, setting, upstream, ours) || covers(rule, setting, ours, upstream)) tolerate(rule);
     }
     for (const rule of isControl ? [] : intended) {

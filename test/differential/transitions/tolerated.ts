@@ -128,6 +128,17 @@ export const variations: readonly Rule[] = [
   { states: healing, calls: reads, upstream: /leader changed/, ours: /^OK|^open/, aspects: everything },
 ];
 
+/** Races of upstream whose outcomes quorate must not have. Only the control tolerates them. */
+export const upstreamOnlyRaces: readonly Rule[] = [
+  {
+    states: /^stopping/,
+    upstream: cutOff,
+    ours: cutOff,
+    when: (one, other) => isComplete(one) === isComplete(other),
+    aspects: ["end"],
+  },
+];
+
 const sameAsMember =
   'Proxy: KV and lease error codes, `MemberPromote`, progress requests, client-chosen watch IDs, "require leader"';
 
