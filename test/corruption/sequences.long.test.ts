@@ -17,8 +17,11 @@ import {
 } from "./sequences.ts";
 import { withVirtualDeployment } from "./virtual-deployment.ts";
 
-/** With corruption: 2, 5 and 19. Without: 11 and 17. In 13395038, a new member copies a disputed leader. */
-const sample = [2, 5, 11, 17, 19, 13395038];
+/**
+ * With corruption: 2, 5 and 19. Without: 11 and 17. In 13395038, a new member copies a disputed leader. In 13252148,
+ * the sender of a wrong snapshot later installs a right one.
+ */
+const sample = [2, 5, 11, 17, 19, 13395038, 13252148];
 
 function selectedSeeds(range: string | undefined): number[] {
   if (range === undefined) return sample;

@@ -35,14 +35,15 @@ export function remedyFor(hashes: readonly MemberHash[], observation: Observatio
   const groups = [...new Set(compared.map(hashOf))].map((hash) => compared.filter((member) => hashOf(member) === hash));
   const conflicts = conflictsOf(observation).filter(({ isOpen }) => isOpen);
   // Rows that contradict one of two sides are a vote for the other.
-  const testimonies = conflicts.filter(
-    ({ receiver, isIndependent }) => groups.length === 2 && isIndependent && !voting.includes(receiver),
-  );
+  const contradictedIds = conflicts
+    .filter(({ receiver, isIndependent }) => groups.length === 2 && isIndependent && !voting.includes(receiver))
+    // The receiver holds the snapshot that it installed, whereas the sender's data may have been replaced since.
+    .map(({ receiver, senderId }) => (compared.includes(receiver) ? receiver.id : senderId));
   const othersOf = (members: readonly ObservedMember[]): ObservedMember[] =>
     compared.filter((member) => !members.includes(member));
   const sides = groups.map((members) => {
     const own = members.filter((member) => voting.includes(member)).length;
-    const more = testimonies.filter(({ senderId }) => othersOf(members).some(({ id }) => id === senderId)).length;
+    const more = contradictedIds.filter((other) => othersOf(members).some(({ id }) => id === other)).length;
     return { members, own, independent: own + more };
   });
   const evidence = [
