@@ -30,6 +30,11 @@ export class Lineage {
     return this.members.filter(({ isWrong, source }) => isWrong && source !== undefined);
   }
 
+  /** A wrong copy passes for independent data. On the peer port, an upstream copy always does. */
+  get hasTwoWrongVotes(): boolean {
+    return this.wrongCopies.some(({ isUndetectable, program }) => isUndetectable || program === "upstream");
+  }
+
   member(name: string): ModelMember {
     return this.members.find((member) => member.name === name)!;
   }
@@ -56,9 +61,8 @@ export class Lineage {
   copyLeader(name: string, isNew: boolean): void {
     const { isWrong, isUndetectable } = this.member(this.leader);
     const receiver = this.member(name);
-    const hasOneWrongVote = this.wrongCopies.every((copy) => !copy.isUndetectable && copy.program !== "upstream");
     const hadIntactRows = !receiver.isWrong && !isNew && receiver.program !== "upstream";
-    receiver.isContradicted = isWrong && hasOneWrongVote && (hadIntactRows || receiver.isContradicted === true);
+    receiver.isContradicted = isWrong && !this.hasTwoWrongVotes && (hadIntactRows || receiver.isContradicted === true);
     Object.assign(receiver, { isWrong, isUndetectable, source: this.leader });
     this.#markUndetectable(isNew ? this.leader : undefined);
   }
@@ -71,14 +75,12 @@ export class Lineage {
 
   /** @param sender - has just sent a new member a snapshot. It does not pass on its dispute, so its replaced rows are no witness. */
   #markUndetectable(sender?: string): void {
-    const { wrongCopies } = this;
+    const { wrongCopies, hasTwoWrongVotes } = this;
     const hasWitness = this.members.some(
       ({ name, isWrong, isLearner, program, isContradicted }) =>
         (!isWrong || (isContradicted === true && name !== sender)) && (!isLearner || program === "quorate"),
     );
-    // On the peer port, an upstream copy looks like any other member.
-    const hasUpstreamCopy = wrongCopies.some(({ program }) => program === "upstream");
     for (const copy of wrongCopies)
-      copy.isUndetectable ||= copy.program !== "upstream" && (!hasWitness || hasUpstreamCopy);
+      copy.isUndetectable ||= copy.program !== "upstream" && (!hasWitness || hasTwoWrongVotes);
   }
 }

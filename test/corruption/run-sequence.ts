@@ -164,7 +164,7 @@ export class SequenceRun {
     });
     if (isRejecting) {
       const isKeptOut = !receiver.isWrong && !model.member(model.leader).isWrong && !receiver.isLearner;
-      const hasTwoWrongVotes = model.wrongCopies.some((copy) => copy.isUndetectable || copy.program === "upstream");
+      const { hasTwoWrongVotes } = model;
       expect(model.origin === undefined || (isKeptOut && !hasTwoWrongVotes), "it rejects an intact leader").toBe(false);
       return false;
     }

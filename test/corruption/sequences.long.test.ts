@@ -19,9 +19,9 @@ import { withVirtualDeployment } from "./virtual-deployment.ts";
 
 /**
  * With corruption: 2, 5 and 19. Without: 11 and 17. In 13395038, a new member copies a disputed leader. In 13252148,
- * the sender of a wrong snapshot later installs a right one.
+ * the sender of a wrong snapshot later installs a right one. In 29731150, a wrong copy that upstream installed confirms another.
  */
-const sample = [2, 5, 11, 17, 19, 13395038, 13252148];
+const sample = [2, 5, 11, 17, 19, 13395038, 13252148, 29731150];
 
 function selectedSeeds(range: string | undefined): number[] {
   if (range === undefined) return sample;
