@@ -50,6 +50,18 @@ test("a corrupt voter and its copy do not outvote an intact learner", async () =
   await run(onlyLearnerIsIntact);
 });
 
+test("a restarted member that replaced a wrong snapshot with a right one gets no intact member blamed", async () => {
+  expect.hasAssertions();
+  const actions = (): Action[] => [
+    { kind: "corrupt", name: "m1" },
+    { kind: "lag", name: "m3", absent: "m2" },
+    { kind: "lead", name: "m2" },
+    { kind: "lag", name: "m3", absent: "m1" },
+    { kind: "restart", name: "m3" },
+  ];
+  await run({ programs: ["quorate", "quorate", "quorate"], database: "small", actions });
+});
+
 test("a member and its copy do not outvote replaced rows, until the operator removes their file", async () => {
   await run(lastIntactMemberCopies, async (cluster) => {
     const { deployment } = cluster;

@@ -8,6 +8,7 @@ import { controlsOf, supervisorOf } from "../supervisor.ts";
 import { listNames, shellWord } from "../text.ts";
 import type { Step } from "../types.ts";
 import {
+  type Conflict,
   conflictsOf,
   describeConflict,
   describeCopy,
@@ -34,16 +35,18 @@ export function remedyFor(hashes: readonly MemberHash[], observation: Observatio
   const voting = compared.filter((member) => !isUnverifiedCopy(member));
   const groups = [...new Set(compared.map(hashOf))].map((hash) => compared.filter((member) => hashOf(member) === hash));
   const conflicts = conflictsOf(observation).filter(({ isOpen }) => isOpen);
+  // If a receiver differs from its sender, one of them has replaced its data since, and nothing shows which.
+  const isOutdated = ({ receiver, senderId }: Conflict): boolean =>
+    groups.some((members) => members.includes(receiver) && !members.some(({ id }) => id === senderId));
   // Rows that contradict one of two sides are a vote for the other.
-  const contradictedIds = conflicts
+  const testimonies = conflicts
     .filter(({ receiver, isIndependent }) => groups.length === 2 && isIndependent && !voting.includes(receiver))
-    // The receiver holds the snapshot that it installed, whereas the sender's data may have been replaced since.
-    .map(({ receiver, senderId }) => (compared.includes(receiver) ? receiver.id : senderId));
+    .filter((conflict) => !isOutdated(conflict));
   const othersOf = (members: readonly ObservedMember[]): ObservedMember[] =>
     compared.filter((member) => !members.includes(member));
   const sides = groups.map((members) => {
     const own = members.filter((member) => voting.includes(member)).length;
-    const more = contradictedIds.filter((other) => othersOf(members).some(({ id }) => id === other)).length;
+    const more = testimonies.filter(({ senderId }) => othersOf(members).some(({ id }) => id === senderId)).length;
     return { members, own, independent: own + more };
   });
   const evidence = [
