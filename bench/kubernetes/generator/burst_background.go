@@ -81,9 +81,11 @@ func (r *burstRun) startBystander(ctx context.Context, b bystander, abort func()
 		if err != nil {
 			return err
 		}
+		var leaseID atomic.Int64
+		leaseID.Store(int64(lease.ID))
 		if !b.onlyRenews {
 			repeat(0, "put", func() error {
-				_, err := b.client.Put(ctx, "/"+b.role, "value", clientv3.WithLease(lease.ID))
+				_, err := b.client.Put(ctx, "/"+b.role, "value", clientv3.WithLease(clientv3.LeaseID(leaseID.Load())))
 				return err
 			})
 			repeat(1, "get", func() error {
@@ -92,8 +94,16 @@ func (r *burstRun) startBystander(ctx context.Context, b bystander, abort func()
 			})
 		}
 		repeat(2, "renewal", func() error {
+			// Upstream's grpc-proxy answers a further renewal of a lease only after a third of its TTL.
+			if r.Route.Proxy == "grpc-proxy" {
+				next, err := b.client.Grant(ctx, leaseSeconds)
+				if err != nil {
+					return err
+				}
+				leaseID.Store(int64(next.ID))
+			}
 			// Recv returns the cause of a failed Send.
-			_ = renewals.Send(&etcdserverpb.LeaseKeepAliveRequest{ID: int64(lease.ID)})
+			_ = renewals.Send(&etcdserverpb.LeaseKeepAliveRequest{ID: leaseID.Load()})
 			response, err := renewals.Recv()
 			if err == nil && response.TTL <= 0 {
 				return errors.New("the lease expired")
