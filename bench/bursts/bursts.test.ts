@@ -1,6 +1,9 @@
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
-import { expect, test } from "vitest";
+import { type AddressInfo, connect, createServer } from "node:net";
+import { expect, onTestFinished, test } from "vitest";
 import { burstKinds, describePlan, type Plan, planOf } from "./plan.ts";
+import { hasUnreadResponses } from "./proxy.ts";
 import { isSuccess, type Outcome, type SeedResult, summarize, verdictOf } from "./verdict.ts";
 
 const plans = Array.from({ length: 2_000 }, (_, seed) => planOf(seed));
@@ -71,6 +74,11 @@ test.each<[string, string, Partial<SeedResult>]>([
 
 const truncated = { "lists: rpc error: code = Internal desc = unexpected EOF": 1 };
 const haproxyBug = { ...served, failures: truncated, haproxyVersion: "2.6.12" };
+const brokenRenewal = {
+  "neighbor's renewal: rpc error: code = Internal desc = server closed the stream without sending trailers": 1,
+};
+const timeouts = { "neighbor's get: took more than 15s": 1, "transactions: context canceled": 73 };
+const haproxyDeadlock = { ...haproxyBug, failures: timeouts, hasUnreadResponses: true };
 const proxyEviction = { ...served, failures: truncated, evictions: ["proxy: memory"] };
 
 test.each<[string, string, number, Outcome]>([
@@ -80,6 +88,12 @@ test.each<[string, string, number, Outcome]>([
   ["its errors after an eviction", "FAIL", 78_587_120, { ...haproxyBug, evictions: ["member: memory"] }],
   ["its errors and another", "FAIL", 78_587_120, { ...haproxyBug, failures: { ...truncated, ...failed.failures } }],
   ["its errors above the limit", "FAIL", 78_587_120, { ...haproxyBug, peakMiB: 513 }],
+  ["its error in a bystander's call", "EXPECTED", 129_899_778, { ...haproxyBug, failures: brokenRenewal }],
+  ["that error during writes", "FAIL", 857_380_825, { ...haproxyBug, failures: brokenRenewal }],
+  ["HAProxy's deadlock", "EXPECTED", 857_380_825, haproxyDeadlock],
+  ["its errors while HAProxy reads", "FAIL", 857_380_825, { ...haproxyDeadlock, hasUnreadResponses: false }],
+  ["its errors without a watcher", "FAIL", 129_899_778, haproxyDeadlock],
+  ["its errors with another proxy", "FAIL", 857_380_825, { ...haproxyDeadlock, haproxyVersion: undefined }],
   ["an eviction beyond grpc-proxy's budget", "EXPECTED", 92, proxyEviction],
   ["one by the member too", "FAIL", 92, { ...proxyEviction, evictions: ["proxy: memory", "member: memory"] }],
   ["its errors without an eviction", "FAIL", 92, { ...proxyEviction, evictions: [] }],
@@ -110,4 +124,19 @@ test("a baseline has its own ratios, and its failed calls do not change the verd
   const results = [failed, { ...served, cpuSeconds: 2 }].map((baseline) => ({ plan, quorate: served, baseline }));
   expect(results.map(verdictOf)).toEqual(["PASS", "PASS"]);
   expect(summarize(results)).toContain("CPU, quorate / baseline: median 0.50, worst 0.50 (seed 1) of 1");
+});
+
+test.skipIf(process.platform !== "linux")("a response counts as unread only until its client reads it", async () => {
+  const server = createServer((socket) => socket.write("response")).listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const { port } = server.address() as AddressInfo;
+  const client = connect(port, "127.0.0.1").pause();
+  onTestFinished(() => {
+    client.destroy();
+    server.close();
+  });
+  await expect.poll(() => hasUnreadResponses([port])).toBe(true);
+  expect(hasUnreadResponses([client.localPort!])).toBe(false);
+  await once(client.resume(), "data");
+  expect(hasUnreadResponses([port])).toBe(false);
 });

@@ -8,12 +8,14 @@ import { totalmem } from "node:os";
 import { memoryBudget } from "../../src/server/contract/memory-budget.ts";
 import type { Plan } from "./plan.ts";
 
-/** What the logs and the proxy show about the cause of failed calls. */
+/** What the logs, the sockets and the proxy show about the cause of failed calls. */
 export interface Evidence {
   /** Who evicted clients and why, such as "proxy: memory". */
   readonly evictions: readonly string[];
   /** Set if the clients connected through HAProxy. */
   readonly haproxyVersion?: string | undefined;
+  /** After the last call ended, a member's responses were still in the receive buffer of a socket. */
+  readonly hasUnreadResponses?: boolean;
 }
 
 interface ExpectedFailure {
@@ -25,11 +27,22 @@ interface ExpectedFailure {
 
 const expectedFailures: readonly ExpectedFailure[] = [
   {
-    // Seeds 78587120 and 791277537. HAProxy closes its connection to the member if trailers arrive while its buffers are full.
+    // Seeds 78587120, 791277537 and 129899778. HAProxy closes its connection to the member if trailers arrive while its buffers
+    // are full, which also ends the bystanders' calls on that connection.
     // That happens with etcd too, but less often. Debian 12 has this version, and conda-forge has no HAProxy.
     reason: "HAProxy 2.6.12 lacks the fix of its issue 2388",
-    call: /^(gets|lists): .* = Internal desc = (unexpected EOF|server closed the stream without sending trailers)$/,
-    applies: (_, { evictions, haproxyVersion }) => haproxyVersion === "2.6.12" && evictions.length === 0,
+    call: /^(gets|lists|\w+'s \w+): .* = Internal desc = (unexpected EOF|server closed the stream without sending trailers)$/,
+    applies: ({ burst }, { evictions, haproxyVersion }) =>
+      haproxyVersion === "2.6.12" && ["gets", "lists"].includes(burst.kind) && evictions.length === 0,
+  },
+  {
+    // Seed 857380825. HAProxy stops reading a connection while one stream's buffer is full. A request fills that of the client's
+    // connection, and events fill that of the member's, so neither side's WINDOW_UPDATE is read. That happens with etcd too, but
+    // less often. If the member caused a deadlock, HAProxy would have read everything.
+    reason: "HAProxy 2.6.12 deadlocks on large requests and events of one client",
+    call: /(: took more than 15s|context canceled|^watcher: closed or timed out before the last event)$/,
+    applies: ({ burst }, { haproxyVersion, hasUnreadResponses }) =>
+      haproxyVersion === "2.6.12" && burst.watchers > 0 && hasUnreadResponses === true,
   },
   {
     // Seed 92. A client reports the eviction of a partly sent response as an unexpected EOF.

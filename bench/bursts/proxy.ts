@@ -41,6 +41,14 @@ export function haproxyVersion(): string | undefined {
   return /version ([\d.]+)/.exec(execFileSync(requireProxy("haproxy"), ["-v"], { encoding: "utf8" }))?.[1];
 }
 
+/** Whether a connection to one of these members has data that its client has not read. */
+export function hasUnreadResponses(memberPorts: readonly number[]): boolean {
+  const sockets = readFileSync("/proc/net/tcp", "utf8").matchAll(/^ *\d+: \w+:\w+ \w+:(\w+) 01 \w+:(\w+) /gm);
+  return Array.from(sockets).some(
+    ([, remotePort, unreadBytes]) => memberPorts.includes(parseInt(remotePort, 16)) && parseInt(unreadBytes, 16) > 0,
+  );
+}
+
 export async function startProxy(name: ProxyName, options: ProxyOptions): Promise<RunningProxy> {
   const { memberPorts, folder, logFile } = options;
   const cwd = mkdtempSync(join(folder, `${name}-`));

@@ -7,7 +7,7 @@ import { type Contender, RunningServer, type TlsFiles } from "../servers.ts";
 import type { Evidence } from "./expected-failures.ts";
 import { Meter } from "./meter.ts";
 import type { Plan } from "./plan.ts";
-import { haproxyVersion, startProxy } from "./proxy.ts";
+import { haproxyVersion, hasUnreadResponses, startProxy } from "./proxy.ts";
 import type { Outcome, ServerName } from "./verdict.ts";
 
 export interface Setup {
@@ -82,7 +82,7 @@ function logFilesOf({ plan, logs }: Setup, name: ServerName): string[] {
     .map((file) => join(logs, file));
 }
 
-function evidenceOf(setup: Setup, name: ServerName): Evidence {
+function evidenceOf(setup: Setup, name: ServerName, memberPorts: readonly number[]): Evidence {
   const evictions = logFilesOf(setup, name).flatMap((file) => {
     const lines = readFileSync(file, "utf8").matchAll(/"msg":"evicted a client[^"]*","reason":"([^"]+)"/g);
     return Array.from(lines, ([, reason]) => `${file.endsWith("-proxy.log") ? "proxy" : "member"}: ${reason}`);
@@ -90,6 +90,7 @@ function evidenceOf(setup: Setup, name: ServerName): Evidence {
   return {
     evictions: [...new Set(evictions)],
     haproxyVersion: setup.plan.route.proxy === "haproxy" ? haproxyVersion() : undefined,
+    hasUnreadResponses: hasUnreadResponses(memberPorts),
   };
 }
 
@@ -131,7 +132,7 @@ async function measure(setup: Setup, name: ServerName, cluster: RunningCluster, 
     if (finished === undefined || cluster.hasCrashed) throw new Error("a member exited; --logs keeps its server log");
     if (proxy?.hasExited() === true) throw new Error("the proxy exited; --logs keeps its log");
     const { peakMiB, cpuSeconds } = meter.read();
-    return { ...finished[0], ...evidenceOf(setup, name), peakMiB, cpuSeconds: cpuSeconds - before.cpuSeconds };
+    return { ...finished[0], ...evidenceOf(setup, name, ports), peakMiB, cpuSeconds: cpuSeconds - before.cpuSeconds };
   } finally {
     generator.stop();
     await proxy?.kill();

@@ -28,6 +28,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
     reason: "the system is not Linux",
     applies: () => process.platform !== "linux" || !existsSync("/dev/full"),
     files: [
+      "bench/bursts/bursts.test.ts",
       "src/backup/backup-tool.integration.test.ts",
       "src/platform/node/directory-lock.integration.test.ts",
       "src/platform/node/listener.integration.test.ts",
