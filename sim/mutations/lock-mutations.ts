@@ -55,14 +55,18 @@ export const lockMutations = {
     description: "a member deletes the key of a failed call although it has applied the join of a retry",
     hints: isolated,
     install: () =>
-      wrap(WaiterClaims.prototype, "joinApplied", function (this: WaiterClaims, joinApplied, join) {
-        if (join.createRevision !== undefined) joinApplied.call(this, join);
-      }),
+      wrap(
+        WaiterClaims.prototype,
+        "joinApplied",
+        function (this: WaiterClaims, joinApplied, id, key, isPermitted, created) {
+          if (created !== undefined) joinApplied.call(this, id, key, isPermitted, created);
+        },
+      ),
   },
   "leader-ignores-retry": {
     description: "the leader deletes the key of a failed call although its log has the join of a retry",
     hints: healthy,
-    install: () => wrap(WaiterDeletions.prototype, "mayHaveJoin", () => false),
+    install: () => wrap(WaiterDeletions.prototype, "mayBeJoin", () => false),
   },
   "withdrawal-ignored": {
     description: "the key of a failed call stays although the retry at another member has failed too",

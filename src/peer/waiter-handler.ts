@@ -1,6 +1,6 @@
 /**
  * `POST /quorate/waiter` on the peer port, a quorate extension. It asks the leader to delete the key of a failed Lock or Campaign
- * call, unless an entry after `index` mentions that key.
+ * call, unless an entry after `index` may be a retry's.
  */
 import { asObject, asString } from "../membership/json.ts";
 import { formatId } from "../membership/member.ts";
@@ -9,8 +9,11 @@ import { onlyMethod, type PeerServer, readWholeBody, respondError } from "./serv
 
 export const waiterPath = "/quorate/waiter";
 
-/** `done`: the key is gone, or a repetition would fail too. `again`: the sender must catch up and decide again. */
-export const waiterStatuses = { done: 200, again: 409 } as const;
+/**
+ * `done`: the key is gone, or a repetition would fail too. `again`: the sender must catch up and decide again.
+ * `unavailable`: the leader cannot search its log that far. Every sender treats that status like an unreachable leader.
+ */
+export const waiterStatuses = { done: 200, again: 409, unavailable: 503 } as const;
 export type WaiterOutcome = keyof typeof waiterStatuses;
 
 export interface WaiterRequest {

@@ -29,6 +29,7 @@ import { ConfChangeApplier } from "./conf-change.ts";
 import type { MembershipApplier } from "./membership-applier.ts";
 import { type Quota, requestCost } from "./quota.ts";
 import type { ApplyResult } from "../contract/apply-result.ts";
+import type { WaiterKeys } from "../contract/waiter-keys.ts";
 import type { CommittedLog } from "../contract/committed-log.ts";
 
 export interface EntryApplierParts {
@@ -41,7 +42,7 @@ export interface EntryApplierParts {
   readonly peers: { changed(change: ConfChange, member: ClusterMember | undefined): void };
   /** An empty entry of this term was applied: a leader's first entry, or a configuration change that Raft dropped. */
   readonly leadership: { termStarted(term: number): void };
-  readonly waiterKeys: { txnApplied(request: EntryRequest & { kind: "txn" }, result: ApplyResult | undefined): void };
+  readonly waiterKeys: Pick<WaiterKeys, "onTxnApplied">;
   readonly quota: Pick<Quota, "isAvailable">;
   /** Raises the NOSPACE alarm through Raft, then calls back; immediately if it is already raised. */
   readonly spaceAlarm: { raiseFirst(callback: () => void): void; warnAsLearner(): void };
@@ -156,7 +157,7 @@ export class EntryApplier {
       }
       return;
     } finally {
-      if (request.kind === "txn") this.#parts.waiterKeys.txnApplied(request, result);
+      if (request.kind === "txn") this.#parts.waiterKeys.onTxnApplied?.(request.id, request.txn, result);
     }
     if (isProposer) proposals.settle(sequence, undefined, result);
     releasePin(result);

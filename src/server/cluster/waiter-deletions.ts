@@ -2,24 +2,19 @@
  * Deletes the key of a failed Lock or Campaign call without overtaking a retry. The call's member knows the joins up to its applied
  * index. The leader checks the rest of its log as it appends the deletion. See docs/decisions/0020-failed-lock-calls.md.
  */
+import { equalBytes } from "../../base/bytes.ts";
 import type { Membership } from "../../membership/membership.ts";
 import type { PeerClient } from "../../peer/client.ts";
 import type { WaiterOutcome, WaiterRequest } from "../../peer/waiter-handler.ts";
+import { slicerOf } from "../../platform/slicer.ts";
+import type { EtcdError } from "../../wire/errors.ts";
 import { encodeTxnRequest } from "../../wire/hot/txn-request.ts";
-import { CompareTarget } from "../../wire/hot/types.ts";
-import type { EntryRequest } from "../apply/entry-request.ts";
+import { type Entry, EntryType } from "../../wire/raft/types.ts";
+import { decodeEntryRequest, shortEntryBytesMax } from "../apply/entry-request.ts";
 import type { MemberContext } from "../consensus/member-context.ts";
-import type { ApplyResult } from "../contract/apply-result.ts";
-import {
-  deleteIfCreatedAt,
-  type DeletionOutcome,
-  isTransient,
-  type WaiterDeletion,
-  type WaiterKeys,
-  withdrawnJoins,
-} from "../contract/waiter-keys.ts";
+import { deleteIfCreatedAt, type DeletionOutcome, isTransient, type WaiterKeys } from "../contract/waiter-keys.ts";
 
-/** The leader searches at most this much of its log. Otherwise the sender must catch up first. */
+/** How much of its log the leader searches at a time. */
 const searchBytesMax = 4 << 20;
 
 export interface WaiterDeletionsParts {
@@ -29,8 +24,7 @@ export interface WaiterDeletionsParts {
 }
 
 export class WaiterDeletions implements WaiterKeys {
-  onJoin: WaiterKeys["onJoin"] = undefined;
-  onWithdrawal: WaiterKeys["onWithdrawal"] = undefined;
+  onTxnApplied: WaiterKeys["onTxnApplied"] = undefined;
   onEntriesSkipped: WaiterKeys["onEntriesSkipped"] = undefined;
   readonly #parts: WaiterDeletionsParts;
 
@@ -43,19 +37,7 @@ export class WaiterDeletions implements WaiterKeys {
     return node.isLeader || leaderLoss.hasJustHeardLeader;
   }
 
-  /** Call for each applied transaction, before the applied index includes it. @param result - undefined after an error. */
-  txnApplied({ id, txn }: EntryRequest & { kind: "txn" }, result: ApplyResult | undefined): void {
-    const compare = txn.compare.at(0);
-    if (compare?.target !== CompareTarget.Create) return;
-    const { key } = compare;
-    const withdrawn = result === undefined ? undefined : withdrawnJoins(txn);
-    if (withdrawn !== undefined) return this.onWithdrawal?.(key, withdrawn);
-    const revision = result?.kind === "txn" && result.response.succeeded ? result.revision : undefined;
-    if (compare.createRevision === 0) this.onJoin?.({ requestId: id, key, createRevision: revision });
-    else if (revision !== undefined) this.onJoin?.({ requestId: id, key, createRevision: undefined });
-  }
-
-  async deleteUnlessJoined(deletion: WaiterDeletion): Promise<DeletionOutcome> {
+  async deleteUnlessJoined(deletion: Omit<WaiterRequest, "index">): Promise<DeletionOutcome> {
     const { base, membership, client } = this.#parts;
     const { node } = base.consensus;
     const request = { ...deletion, index: base.applied.index };
@@ -65,28 +47,43 @@ export class WaiterDeletions implements WaiterKeys {
       const outcome = await sending.catch(() => undefined);
       if (outcome !== undefined) return outcome;
     }
-    return "unreachable";
+    return "unavailable";
   }
 
-  decide({ key, createRevision, caller, index }: WaiterRequest): Promise<WaiterOutcome> {
+  /** Searches the log in slices, because under steady writes a sender can lag by any number of bytes. */
+  async decide({ key, createRevision, caller, index }: WaiterRequest): Promise<WaiterOutcome> {
+    const { consensus, platform } = this.#parts.base;
+    const { node } = consensus;
+    const { term, lastIndex } = node;
+    let objection: WaiterOutcome | undefined;
+    /** Advances `index` by one slice. A leader's log only grows within its term. */
+    const search = (): void => {
+      if (node.term !== term || index > node.lastIndex) objection = "again";
+      else if (index + 1 < node.firstIndex) objection = "unavailable";
+      if (objection !== undefined) return;
+      const entries = node.entriesFrom(index + 1, searchBytesMax);
+      if (entries.some((entry) => this.mayBeJoin(entry, key))) objection = "again";
+      index += entries.length;
+    };
+    const pace = slicerOf(platform.clock).pace("waiter search");
+    for (search(); objection === undefined && index < lastIndex; search()) await pace.nextSlice();
+    const veto = (): "contextCanceled" | undefined => {
+      search();
+      if (index < node.lastIndex) objection ??= "unavailable";
+      return objection && "contextCanceled";
+    };
     const txn = encodeTxnRequest(deleteIfCreatedAt(key, createRevision));
-    return new Promise((resolve) => {
-      this.#parts.base.consensus.proposeAsLeader(
-        "txn",
-        txn,
-        (error) => resolve(error !== undefined && isTransient(error) ? "again" : "done"),
-        caller,
-        () => (this.mayHaveJoin(key, index) ? "contextCanceled" : undefined),
-      );
-    });
+    const error = await new Promise<EtcdError | undefined>((done) =>
+      consensus.proposeAsLeader("txn", txn, done, caller, veto),
+    );
+    return objection ?? (error !== undefined && isTransient(error) ? "again" : "done");
   }
 
-  /** Whether this member's log may have a join for the key after `index`. Any entry that contains the key's bytes counts. */
-  mayHaveJoin(key: Uint8Array, index: number): boolean {
-    const { node } = this.#parts.base.consensus;
-    if (index + 1 < node.firstIndex || index > node.lastIndex) return true;
-    const entries = node.entriesFrom(index + 1, searchBytesMax);
-    if (index + entries.length < node.lastIndex) return true;
-    return entries.some(({ data }) => Buffer.from(data.buffer, data.byteOffset, data.length).includes(key as Buffer));
+  /** Decodes only short entries, so a long one counts if it contains the key's bytes. */
+  mayBeJoin({ type, data }: Entry, key: Uint8Array): boolean {
+    if (!Buffer.from(data.buffer, data.byteOffset, data.length).includes(key as Buffer)) return false;
+    if (type !== EntryType.Normal || data.length > shortEntryBytesMax) return true;
+    const request = decodeEntryRequest(data);
+    return request.kind === "txn" && request.txn.compare.some((compare) => equalBytes(compare.key, key));
   }
 }

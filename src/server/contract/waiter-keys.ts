@@ -1,44 +1,25 @@
 /** What the Lock and Election services need from the Raft log to delete a key that may hold a lock; see decision 0020. */
-import type { Caller } from "../../auth/caller.ts";
 import { emptyBytes, equalBytes } from "../../base/bytes.ts";
-import type { WaiterOutcome } from "../../peer/waiter-handler.ts";
+import type { WaiterOutcome, WaiterRequest } from "../../peer/waiter-handler.ts";
 import type { EtcdError, ReasonName } from "../../wire/errors.ts";
 import { type Compare, CompareResult, CompareTarget, type RequestOp, type TxnRequest } from "../../wire/hot/types.ts";
+import type { ApplyResult } from "./apply-result.ts";
 
 /** The joins that a member keeps for one key until they are withdrawn. With more, the key may stay. */
 export const withdrawnJoinsMax = 1_024;
 
-/**
- * An applied transaction that creates a key unless it exists. Every version of etcd and quorate begins a Lock or Campaign with one.
- * A successful `Proclaim` counts too, because a client can resume its leadership with it.
- */
-export interface AppliedJoin {
-  readonly requestId: bigint;
-  /** Borrowed. */
-  readonly key: Uint8Array;
-  /** Undefined unless it created the key. */
-  readonly createRevision: number | undefined;
-}
-
-export interface WaiterDeletion {
-  readonly key: Uint8Array;
-  readonly createRevision: number;
-  readonly caller: Caller;
-}
-
-/** The leader's response, or why there is none. */
-export type DeletionOutcome = WaiterOutcome | "unsupported" | "unreachable";
+/** An unreachable leader counts as `unavailable`. */
+export type DeletionOutcome = WaiterOutcome | "unsupported";
 
 export interface WaiterKeys {
-  onJoin: ((join: AppliedJoin) => void) | undefined;
-  /** @param key - borrowed. @see withdrawal */
-  onWithdrawal: ((key: Uint8Array, requestIds: readonly bigint[]) => void) | undefined;
-  /** Called when a snapshot has replaced entries, whose joins are not reported. */
+  /** Called before the applied index includes the entry. @param txn - borrowed. @param result - undefined after an error. */
+  onTxnApplied: ((requestId: bigint, txn: TxnRequest, result: ApplyResult | undefined) => void) | undefined;
+  /** Called when a snapshot has replaced entries, whose transactions are not reported. */
   onEntriesSkipped: (() => void) | undefined;
   /** Whether this member is the leader, or has just heard from it. */
   readonly isInContact: boolean;
-  /** Has the leader delete the key, unless its log has a join for the key that {@link onJoin} has not reported yet. */
-  deleteUnlessJoined(deletion: WaiterDeletion): Promise<DeletionOutcome>;
+  /** Has the leader delete the key, unless its log has a join for the key that {@link onTxnApplied} has not reported yet. */
+  deleteUnlessJoined(deletion: Omit<WaiterRequest, "index">): Promise<DeletionOutcome>;
 }
 
 const transientReasons = new Set<ReasonName>([

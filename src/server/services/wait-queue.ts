@@ -11,7 +11,7 @@ import { createRevisionIs } from "../contract/waiter-keys.ts";
 import type { AbandonedKeys } from "./abandoned-keys.ts";
 import { CallCancelledError, get, type LocalClient, pairsOf, put, rangeOf } from "./local-client.ts";
 import { Wait } from "./wait.ts";
-import { type Claim, dutyFor, type Place } from "./waiter-claims.ts";
+import type { Claim, Place } from "./waiter-claims.ts";
 
 export interface Waiter {
   readonly key: Uint8Array;
@@ -38,14 +38,10 @@ export function firstOf(prefix: Uint8Array): Parameters<typeof get>[0] {
   });
 }
 
-export interface Acquisition {
+export interface Acquisition extends Omit<Place, "key"> {
   readonly call: UnaryCall;
-  readonly client: LocalClient;
-  readonly prefix: Uint8Array;
   readonly lease: bigint;
   readonly value: Uint8Array;
-  /** @see Place */
-  readonly isRechecked: boolean;
   /** Runs between the join and the wait. @param onSubmitted - for a transaction on the key, which would otherwise count as a retry. */
   readonly onJoined?: (waiter: Waiter, onSubmitted: (requestId: bigint) => void) => Promise<void>;
 }
@@ -66,16 +62,11 @@ export async function acquire(
   const claim = keys.claims.begin(place);
   try {
     const waiter = await join(place, { lease, value }, (requestId) => keys.claims.joinSubmitted(requestId, place));
-    const { createRevision } = waiter;
-    claim.place = place;
     // The client's retry may have joined by now. Only the clean-up after the call finds that out before it deletes the key.
     requireLive(acquisition);
-    if (claim.duty === undefined || claim.duty.createRevision < createRevision)
-      claim.duty = dutyFor(createRevision, false);
-    else if (claim.duty.createRevision === createRevision) claim.duty.isSuspended = false;
     const revision = await waitOrLeave(keys, claim, waiter, acquisition);
     requireLive(acquisition);
-    if (claim.duty?.createRevision === createRevision) claim.duty = undefined;
+    keys.claims.endCleanUp(claim, waiter.createRevision);
     if (revision !== undefined) keys.claims.succeeded(claim);
     return { waiter, revision };
   } finally {
@@ -113,24 +104,19 @@ async function waitOrLeave(
 ): Promise<number | undefined> {
   const { key, createRevision } = waiter;
   let wait: Wait | undefined;
-  claim.waiting++;
   try {
-    try {
+    return await keys.claims.wait(claim, createRevision, async () => {
       await onJoined?.(waiter, (requestId) => keys.claims.joinSubmitted(requestId, claim.place));
       if (waiter.isFirst) return waiter.revision;
       wait = new Wait(call, client.clock);
-      await waitForPredecessors(client, prefix, createRevision, wait);
+      await waitForPredecessors(client, prefix, createRevision, wait).finally(() => wait?.close());
       const read = await client.range(rangeOf(key));
       return read.kvs[0]?.createRevision === createRevision ? read.revision : undefined;
-    } finally {
-      claim.waiting--;
-      wait?.close();
-    }
+    });
   } catch (error) {
-    const { duty, running } = claim;
-    if (running > 1 || duty?.createRevision !== createRevision) throw error;
+    if (claim.running > 1) throw error;
     // Awaited, so that a client's retry comes after it.
-    const revision = await keys.leaveUnlessFirst(claim, duty);
+    const revision = await keys.leaveUnlessFirst(claim, createRevision);
     if (revision === undefined || wait === undefined) throw error;
     return revision;
   }

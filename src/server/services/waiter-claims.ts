@@ -1,42 +1,34 @@
 /**
  * Decides which keys of Lock and Campaign calls this member must delete. Calls with one name and lease share a key, on any member,
- * and each begins with a join in the Raft log. See docs/decisions/0020-failed-lock-calls.md.
+ * and each begins with a join in the Raft log. See docs/decisions/0020-failed-lock-calls.md. The states of a key's clean-up:
  *
- *     own join creates the key,  ──► duty ──another member's join while no call waits──► suspended
- *     or a live call finds it         │ ▲                                                   │ │
- *                                     │ └────── all such joins are withdrawn ───────────────┘ │
- *                                     └──► no duty ◄── a call succeeds, or the key is deleted ┘
+ *     none ──own join creates the key,──► due ──another member's join while no call waits──► leftToRetries
+ *      ▲     or a live call finds it      │ ▲                                                  │ │
+ *      │                                  │ └────────── all such joins are withdrawn ──────────┘ │
+ *      └──────────────────────────────────┴───────── a call succeeds, or the key is deleted ─────┘
  */
+import { CompareTarget, type TxnRequest } from "../../wire/hot/types.ts";
+import type { ApplyResult } from "../contract/apply-result.ts";
 import { requestTimeoutMs } from "../contract/config.ts";
 import type { Member } from "../contract/member.ts";
-import { type AppliedJoin, withdrawnJoinsMax } from "../contract/waiter-keys.ts";
+import { withdrawnJoins, withdrawnJoinsMax } from "../contract/waiter-keys.ts";
 import type { LocalClient } from "./local-client.ts";
 
 /** A join is presumed lost once another is applied that was submitted this much later. */
 const joinLostAfterMs = 60_000;
-/** How often a member checks that the key of a suspended duty still exists. */
+/** How often a member checks that the keys of ended calls still exist. */
 const keyCheckIntervalMs = 10_000;
-/** Stands for the joins beyond the limit, and is never withdrawn. */
-const furtherJoins = -1n;
 
-/** A key that must be deleted when the last call for it has failed. */
-export interface Duty {
+/** The deletion of a key after the last call for it has failed. */
+export interface CleanUp {
+  readonly state: "due" | "leftToRetries";
   readonly createRevision: number;
   /** This member created the key, and has applied every entry since. */
-  knowsAllJoins: boolean;
+  readonly knowsAllJoins: boolean;
+  /** No older waiter exists, and none ever will. */
+  readonly isFirst: boolean;
   /** The request IDs of other members' joins that have not been withdrawn. */
   readonly retries: Set<bigint>;
-  /** One of these retries owns the key. */
-  isSuspended: boolean;
-}
-
-export function dutyFor(createRevision: number, knowsAllJoins: boolean): Duty {
-  return { createRevision, knowsAllJoins, retries: new Set(), isSuspended: false };
-}
-
-/** No client can have been told that it holds the lock with this key, so it may be deleted even if it is first. */
-export function isExclusive({ knowsAllJoins, retries }: Duty): boolean {
-  return knowsAllJoins && retries.size === 0;
 }
 
 /** The place of one lease in one queue. */
@@ -45,13 +37,12 @@ export interface Place {
   readonly key: Uint8Array;
   /** Has the credentials of a call for the key. */
   readonly client: LocalClient;
-  /** A retry whose key is deleted while it waits fails in every implementation. That holds for Lock, but not for Campaign. */
+  /** True for Lock, which reads its key again after waiting and so notices a deletion. False for Campaign, because etcd's does not. */
   readonly isRechecked: boolean;
 }
 
-/** This member's calls for one key. */
-export interface Claim {
-  /** That of the last call whose join was permitted. */
+interface ClaimState {
+  /** From the last call whose join was permitted. */
   place: Place;
   /** The calls that have begun, those of them that have not ended, and those of them that wait for their turn. */
   begun: number;
@@ -59,31 +50,43 @@ export interface Claim {
   waiting: number;
   /** When the last call ended. */
   endedMs: number;
-  duty: Duty | undefined;
+  cleanUp: { readonly state: "none" } | CleanUp;
   /** The request IDs of the joins for an existing key, since the last successful call. They are withdrawn when no call runs. */
   readonly toWithdraw: Set<bigint>;
 }
 
+/** This member's calls for one key. Only {@link WaiterClaims} changes it. */
+export type Claim = Readonly<ClaimState>;
+
 /** Whether all calls have failed, and a deletion or a withdrawal is due. */
-export function isAbandoned({ duty, running, toWithdraw }: Claim): boolean {
-  return running === 0 && (toWithdraw.size > 0 || duty?.isSuspended === false);
+export function isAbandoned({ cleanUp, running, toWithdraw }: Claim): boolean {
+  return running === 0 && (toWithdraw.size > 0 || cleanUp.state === "due");
+}
+
+/** No client can have been told that it holds the lock with this key, so it may be deleted even if it is first. */
+export function isExclusive({ knowsAllJoins, retries }: CleanUp): boolean {
+  return knowsAllJoins && retries.size === 0;
+}
+
+/** @returns undefined if the clean-up has ended, or the key was created again. */
+export function cleanUpOf({ cleanUp }: Claim, createRevision: number): CleanUp | undefined {
+  return cleanUp.state !== "none" && cleanUp.createRevision === createRevision ? cleanUp : undefined;
 }
 
 export class WaiterClaims {
   readonly #member: Member;
   readonly #onAbandoned: (claim: Claim) => void;
-  /** By key. A claim has a running call, a duty or joins to withdraw. */
-  readonly #claims = new Map<string, Claim>();
+  /** By key. A claim has a running call, a clean-up or joins to withdraw. */
+  readonly #claims = new Map<string, ClaimState>();
   /** By request ID, oldest first: the joins that were passed to Raft and not applied yet. They may outlast their calls. */
   readonly #joins = new Map<bigint, { readonly place: Place; readonly submittedMs: number }>();
 
   constructor(member: Member, onAbandoned: (claim: Claim) => void) {
     this.#member = member;
     this.#onAbandoned = onAbandoned;
-    member.waiterKeys.onJoin = (join) => this.joinApplied(join);
-    member.waiterKeys.onWithdrawal = (key, requestIds) => this.withdrawalApplied(key, requestIds);
+    member.waiterKeys.onTxnApplied = (requestId, txn, result) => this.#txnApplied(requestId, txn, result);
     member.waiterKeys.onEntriesSkipped = () => this.entriesSkipped();
-    member.lifecycle.every(keyCheckIntervalMs, () => this.#dischargeDeleted());
+    member.lifecycle.every(keyCheckIntervalMs, () => this.#forgetDeletedKeys());
   }
 
   begin(place: Place): Claim {
@@ -93,32 +96,44 @@ export class WaiterClaims {
     return claim;
   }
 
+  joinSubmitted(requestId: bigint, place: Place): void {
+    this.#joins.set(requestId, { place, submittedMs: this.#member.platform.clock.monotonic() });
+  }
+
+  /** Runs the wait of a live call, which takes the key over from any retry. */
+  async wait<Result>(claim: ClaimState, createRevision: number, wait: () => Promise<Result>): Promise<Result> {
+    if (claim.cleanUp.state === "none" || claim.cleanUp.createRevision < createRevision)
+      claim.cleanUp = dueFor(createRevision, false);
+    else this.#update(claim, createRevision, { state: "due" });
+    claim.waiting++;
+    return wait().finally(() => claim.waiting--);
+  }
+
   /** The call's join must never be withdrawn. */
   succeeded(claim: Claim): void {
     claim.toWithdraw.clear();
   }
 
-  end(claim: Claim): void {
+  end(claim: ClaimState): void {
     claim.running--;
     claim.endedMs = this.#member.platform.clock.monotonic();
     this.#settle(claim);
   }
 
-  joinSubmitted(requestId: bigint, place: Place): void {
-    this.#joins.set(requestId, { place, submittedMs: this.#member.platform.clock.monotonic() });
+  foundFirst(claim: Claim, createRevision: number): void {
+    this.#update(claim, createRevision, { isFirst: true });
   }
 
-  /** Ends a duty, unless another has replaced it. */
-  discharge(claim: Claim, duty: Duty): void {
-    if (claim.duty !== duty) return;
-    claim.duty = undefined;
+  endCleanUp(claim: ClaimState, createRevision: number): void {
+    if (cleanUpOf(claim, createRevision) === undefined) return;
+    claim.cleanUp = { state: "none" };
     this.#settle(claim);
   }
 
-  /** Leaves the key to the retries, if there are any, until they are withdrawn. */
-  suspend(claim: Claim, duty: Duty): void {
-    if (duty.retries.size === 0) this.discharge(claim, duty);
-    else duty.isSuspended = true;
+  /** Ends the clean-up if there is no retry whose withdrawal could resume it. */
+  leaveToRetries(claim: Claim, { createRevision, retries }: CleanUp): void {
+    if (retries.size === 0) this.endCleanUp(claim, createRevision);
+    else this.#update(claim, createRevision, { state: "leftToRetries" });
   }
 
   /** Call when these joins have been withdrawn, or cannot be. */
@@ -128,8 +143,19 @@ export class WaiterClaims {
     if (known.length > 0) this.#settle(claim);
   }
 
-  joinApplied({ requestId, key, createRevision }: AppliedJoin): void {
-    if (this.#claims.size === 0 && this.#joins.size === 0) return;
+  /** A join creates a key unless it exists. A successful `Proclaim` counts too, because a client can resume its leadership with it. */
+  #txnApplied(requestId: bigint, txn: TxnRequest, result: ApplyResult | undefined): void {
+    const compare = txn.compare.at(0);
+    if (compare?.target !== CompareTarget.Create || this.#claims.size + this.#joins.size === 0) return;
+    const withdrawn = result && withdrawnJoins(txn);
+    const revision = result?.kind === "txn" && result.response.succeeded ? result.revision : undefined;
+    if (withdrawn !== undefined) this.withdrawalApplied(compare.key, withdrawn);
+    else if (compare.createRevision === 0) this.joinApplied(requestId, compare.key, result !== undefined, revision);
+    else if (revision !== undefined) this.joinApplied(requestId, compare.key, true);
+  }
+
+  /** @param createRevision - undefined unless the join created the key. */
+  joinApplied(requestId: bigint, key: Uint8Array, isPermitted: boolean, createRevision?: number): void {
     const name = nameOf(key);
     const own = this.#joins.get(requestId);
     if (own === undefined || nameOf(own.place.key) !== name)
@@ -140,20 +166,18 @@ export class WaiterClaims {
       this.#joins.delete(id);
     }
     const claim = this.#claimOf(own.place);
-    if (createRevision !== undefined) {
-      claim.place = own.place;
-      claim.duty = dutyFor(createRevision, true);
-    } else if (claim.toWithdraw.size < withdrawnJoinsMax && this.#exists(key)) {
-      claim.toWithdraw.add(requestId);
-    }
+    if (isPermitted) claim.place = own.place;
+    if (createRevision !== undefined) claim.cleanUp = dueFor(createRevision, true);
+    else if (claim.toWithdraw.size < withdrawnJoinsMax && this.#exists(key)) claim.toWithdraw.add(requestId);
     this.#settle(claim);
   }
 
   withdrawalApplied(key: Uint8Array, requestIds: readonly bigint[]): void {
     const claim = this.#claims.get(nameOf(key));
-    if (claim?.duty === undefined) return;
-    for (const id of requestIds) claim.duty.retries.delete(id);
-    if (claim.duty.retries.size === 0) claim.duty.isSuspended = false;
+    if (claim === undefined || claim.cleanUp.state === "none") return;
+    const { retries, createRevision } = claim.cleanUp;
+    for (const id of requestIds) retries.delete(id);
+    if (retries.size === 0) this.#update(claim, createRevision, { state: "due" });
     this.#settle(claim);
   }
 
@@ -162,56 +186,55 @@ export class WaiterClaims {
     const { platform, config } = this.#member;
     const recentMs = platform.clock.monotonic() - requestTimeoutMs(config);
     for (const claim of this.#claims.values()) {
-      const { duty, place, endedMs, waiting } = claim;
-      if (duty === undefined) continue;
-      duty.knowsAllJoins = false;
-      if (waiting === 0 && !(place.isRechecked && endedMs > recentMs)) this.discharge(claim, duty);
+      const { cleanUp, place, endedMs, waiting } = claim;
+      if (cleanUp.state === "none") continue;
+      claim.cleanUp = { ...cleanUp, knowsAllJoins: false };
+      if (waiting === 0 && !(place.isRechecked && endedMs > recentMs)) this.endCleanUp(claim, cleanUp.createRevision);
     }
   }
 
-  /** While a call waits here, the join may be the late proposal of a call that its client had given up before. */
+  /** A call that waits here keeps the key: the join may be the late proposal of a call that its client had given up before. */
   #joinedElsewhere(claim: Claim | undefined, requestId: bigint): void {
-    if (claim?.duty === undefined) return;
-    const { retries } = claim.duty;
-    retries.add(retries.size < withdrawnJoinsMax ? requestId : furtherJoins);
-    if (claim.waiting === 0) this.suspend(claim, claim.duty);
+    if (claim === undefined || claim.cleanUp.state === "none") return;
+    const { retries, createRevision } = claim.cleanUp;
+    if (retries.add(requestId).size > withdrawnJoinsMax) this.endCleanUp(claim, createRevision);
+    else if (claim.waiting === 0) this.leaveToRetries(claim, claim.cleanUp);
   }
 
-  /** No withdrawal follows a successful retry. */
-  #dischargeDeleted(): void {
+  /** Nothing else reports that a key was released or has expired. */
+  #forgetDeletedKeys(): void {
     for (const claim of this.#claims.values()) {
-      const { duty, place } = claim;
-      if (duty?.isSuspended === true && !this.#exists(place.key)) this.discharge(claim, duty);
+      const { cleanUp, running, place } = claim;
+      if (cleanUp.state !== "none" && running === 0 && !this.#exists(place.key))
+        this.endCleanUp(claim, cleanUp.createRevision);
     }
+  }
+
+  #update(claim: ClaimState, createRevision: number, changes: Partial<CleanUp>): void {
+    const cleanUp = cleanUpOf(claim, createRevision);
+    if (cleanUp !== undefined) claim.cleanUp = { ...cleanUp, ...changes };
   }
 
   #exists(key: Uint8Array): boolean {
     return this.#member.store.valueBytesOf(key) !== undefined;
   }
 
-  #claimOf(place: Place): Claim {
+  #claimOf(place: Place): ClaimState {
     const name = nameOf(place.key);
-    let claim = this.#claims.get(name);
-    if (claim === undefined)
-      this.#claims.set(
-        name,
-        (claim = {
-          place,
-          begun: 0,
-          running: 0,
-          waiting: 0,
-          endedMs: -Infinity,
-          duty: undefined,
-          toWithdraw: new Set(),
-        }),
-      );
+    const counts = { begun: 0, running: 0, waiting: 0, endedMs: -Infinity };
+    const claim = this.#claims.get(name) ?? { place, ...counts, cleanUp: { state: "none" }, toWithdraw: new Set() };
+    this.#claims.set(name, claim);
     return claim;
   }
 
   #settle(claim: Claim): void {
     if (isAbandoned(claim)) this.#onAbandoned(claim);
-    else if (claim.running === 0 && claim.duty === undefined) this.#claims.delete(nameOf(claim.place.key));
+    else if (claim.running === 0 && claim.cleanUp.state === "none") this.#claims.delete(nameOf(claim.place.key));
   }
+}
+
+function dueFor(createRevision: number, knowsAllJoins: boolean): CleanUp {
+  return { state: "due", createRevision, knowsAllJoins, isFirst: false, retries: new Set() };
 }
 
 function nameOf(key: Uint8Array): string {
