@@ -1,6 +1,6 @@
 import { createHash, randomBytes } from "node:crypto";
 import { setTimeout } from "node:timers/promises";
-import { beforeEach, expect, onTestFinished, test } from "vitest";
+import { beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { endings, FaultRelay } from "../../../test/support/fault-relay.ts";
 import {
   emptyListing,
@@ -92,7 +92,7 @@ test("uploads carry the encryption and storage class, and only a throttled part 
       ? s3Error(503, "SlowDown")(response, request)
       : response
           .setHeader("etag", "e")
-          .end(request.method === "POST" ? "<Result><UploadId>u</UploadId><ETag>e</ETag></Result>" : ""),
+          .end(request.method === "POST" ? "<Result><UploadId>u</UploadId><Key>p/a</Key></Result>" : ""),
   );
   const store = retrying(await openBucket(mock.endpoint, { sseKmsKeyId: "alias/etcd", storageClass: "standard_ia" }));
   for (const size of [1_000, 128 << 10, 9 << 20]) await store.put("a", bytesBody(Buffer.alloc(size)));
@@ -163,7 +163,15 @@ test.each(["eu-west-1", "other.example/"])("an endless redirect to %s is an erro
 });
 
 const large = Buffer.alloc((8 << 20) + 1, "quorate");
-const completed: Respond = (response) => response.end("<Result><ETag>e</ETag></Result>");
+const ok =
+  (body: string): Respond =>
+  (response) =>
+    response.end(body);
+const result = (fields: string): string => `<CompleteMultipartUploadResult>${fields}</CompleteMultipartUploadResult>`;
+const declaration = '<?xml version="1.0" encoding="UTF-8"?>';
+const completed = ok(result("<Key>p/a</Key><ETag>e</ETag>"));
+const stored: Respond = (response) => response.end(large);
+const denied = s3Error(403, "AccessDenied");
 const noSuchUpload = s3Error(404, "NoSuchUpload");
 const lostResponse: Respond = (response) => response.destroy();
 
@@ -179,15 +187,64 @@ async function uploadInParts(completions: Respond[], read: Respond = s3Error(404
   return mock.requests.map((request) => (isCompletion(request) ? "C" : request.method)).join(" ");
 }
 
-test.each(['<?xml version="1.0"?>\n  ', "<Error><Code>InternalError</Code></Error>\n", "<Result></Result>"])(
-  "the completion is repeated after status 200 with the body %j",
-  async (body) => expect(await uploadInParts([(response) => response.end(body), completed])).toBe("POST PUT PUT C C"),
+test.each([
+  result("<Key>p/a</Key><ETag></ETag>"),
+  result("<Key>p/a</Key>"),
+  `${declaration}\n  ${result("<Key>p&#47;a</Key><ETag/>")}\n`,
+  `  \n${declaration}${result("<Key>p/a</Key><ETag>e</ETag>")}`,
+])("the completion %j names the key, and needs no read", async (body) => {
+  expect(await uploadInParts([ok(body)])).toBe("POST PUT PUT C");
+});
+
+const failed = "<Error><Code>InternalError</Code><Key>p/a</Key><ETag>e</ETag></Error>";
+
+describe.each<[string, Respond, "has an ETag"?]>([
+  ["an empty body", ok("")],
+  ["whitespace", ok(" \n ")],
+  ["only the XML declaration", ok(`${declaration}\n  `)],
+  ["an empty result", ok(result(""))],
+  ["a truncated result", ok("<CompleteMultipartUploadResult><Key>p/a</Key><ETag>")],
+  ["a proxy's web page", ok("<!DOCTYPE html><html><body><hr>Log in</body></html>")],
+  ["plain text", ok("OK")],
+  ["an error with status 200", ok(`${declaration}\n ${failed}`)],
+  ["an error with status 200 and a final newline", ok(`${failed}\r\n`)],
+  ["a gateway's timeout", (response) => response.writeHead(504).end()],
+  ["a body that is cut short", cutShort],
+  ["no response", lostResponse],
+  ["another key", ok(result("<Key>p/b</Key><ETag/>"))],
+  ["no key", ok(result("<ETag>e</ETag>")), "has an ETag"],
+  ["a percent-encoded key", ok(result("<Key>p%2Fa</Key><ETag>e</ETag>")), "has an ETag"],
+])("a completion with %s", (_name, respond, etag) => {
+  test("succeeds if the object is stored", async () => {
+    expect(await uploadInParts([respond], stored)).toBe("POST PUT PUT C GET");
+  });
+
+  test("is repeated if the object is missing", async () => {
+    expect(await uploadInParts([respond, completed])).toBe("POST PUT PUT C GET C");
+  });
+
+  test(`${etag ? "succeeds" : "is repeated"} if the credentials cannot read`, async () => {
+    expect(await uploadInParts([respond, completed], denied)).toBe(`POST PUT PUT C GET${etag ? "" : " C"}`);
+  });
+});
+
+test.each([noSuchUpload, s3Error(400, "InvalidPart"), ok("<Error><Code>NoSuchUpload</Code></Error>\n")])(
+  "a repeated completion may be rejected if the first one has stored the object meanwhile (%#)",
+  async (rejection) => {
+    const reads = [s3Error(404, "NoSuchKey"), stored];
+    const read: Respond = (response, request) => reads.shift()!(response, request);
+    expect(await uploadInParts([lostResponse, rejection], read)).toBe("POST PUT PUT C GET C GET");
+  },
 );
 
-test("a completion whose response was lost succeeds if the stored object is the uploaded one", async () => {
-  expect(await uploadInParts([lostResponse, noSuchUpload], (response) => response.end(large))).toBe(
-    "POST PUT PUT C C GET",
-  );
+test("a read that fails temporarily is repeated without another upload", async () => {
+  const reads = [s3Error(503, "SlowDown"), stored];
+  const read: Respond = (response, request) => reads.shift()!(response, request);
+  expect(await uploadInParts([ok(result("")), noSuchUpload], read)).toBe("POST PUT PUT C GET C GET");
+});
+
+test("a denied completion is reported as such", async () => {
+  await expect(uploadInParts([denied], denied)).rejects.toThrow("cannot write s3://bucket/p/a: AccessDenied");
 });
 
 test.each<[string, Respond]>([
@@ -200,8 +257,8 @@ test.each<[string, Respond]>([
 });
 
 test("after NoSuchUpload, credentials that cannot read upload the object again", async () => {
-  expect(await uploadInParts([lostResponse, noSuchUpload, completed], s3Error(403, "AccessDenied"))).toBe(
-    "POST PUT PUT C C GET DELETE POST PUT PUT C",
+  expect(await uploadInParts([lostResponse, noSuchUpload, completed], denied)).toBe(
+    "POST PUT PUT C GET C GET DELETE POST PUT PUT C",
   );
 });
 

@@ -3,6 +3,8 @@
  * it imports from quorate.
  */
 import { createHash } from "node:crypto";
+import type { Readable } from "node:stream";
+import { text } from "node:stream/consumers";
 import { setImmediate } from "node:timers/promises";
 import {
   AbortMultipartUploadCommand,
@@ -15,7 +17,6 @@ import {
   GetObjectCommand,
   PutObjectCommand,
   type PutObjectCommandInput,
-  type S3Client,
   type ServerSideEncryption,
   type StorageClass,
   UploadPartCommand,
@@ -179,9 +180,11 @@ class S3Store implements ObjectStore {
     const options = abortOptions(signal);
     const send = <Output>(request: Request<Output>): Promise<Output> =>
       retry(() => this.#connection.request("write", key, request));
-    const UploadId = await send(async (client) =>
-      required(await client.send(new CreateMultipartUploadCommand(this.#newObject(key, body)), options), "UploadId"),
-    );
+    const UploadId = await send(async (client) => {
+      const created = await client.send(new CreateMultipartUploadCommand(this.#newObject(key, body)), options);
+      if (created.UploadId === undefined || created.UploadId === "") throw transient("the response has no UploadId");
+      return created.UploadId;
+    });
     const upload = { ...this.#object(key), UploadId };
     const partBytes = Math.max(partBytesMin, Math.ceil(body.size / partsMax));
     try {
@@ -194,12 +197,10 @@ class S3Store implements ObjectStore {
         Parts.push({ ETag, PartNumber });
       }
       const whole = { ...upload, MultipartUpload: { Parts } };
-      const unknownUpload = await send((client) => complete(client, whole, signal));
-      if (unknownUpload === undefined) return;
-      const isStored = await retry(() => this.#holds(key, body, signal));
-      if (isStored === true) return;
+      if (await retry(() => this.#complete(key, body, whole, signal))) return;
+      // This error repeats the whole upload.
       const unreadable = transient("NoSuchUpload, and the object cannot be read to check whether it is complete");
-      throw this.#connection.failure("write", key, isStored === false ? unknownUpload : unreadable);
+      throw this.#connection.failure("write", key, unreadable);
     } catch (error) {
       // The first error is the one to report. Parts that remain are left to the bucket's lifecycle rule.
       const limited = abortOptions(AbortSignal.timeout(connectTimeoutMs));
@@ -208,6 +209,36 @@ class S3Store implements ObjectStore {
         .catch(() => undefined);
       throw error;
     }
+  }
+
+  /**
+   * The status 200 is sent before the parts are joined, so only a result that names the key shows success. After any other
+   * outcome, the stored object decides. Ceph 16 sends an empty ETag, so none is required.
+   *
+   * @returns false if the server no longer knows the upload, and the object cannot be read.
+   */
+  async #complete(
+    key: string,
+    body: ObjectBody,
+    input: CompleteMultipartUploadCommandInput,
+    signal: AbortSignal | undefined,
+  ): Promise<boolean> {
+    let failure: Error = transient("the response to the completion does not name the key");
+    let hasETag = false;
+    try {
+      const { Key, ETag = "" } = await this.#connection.send((client) =>
+        client.send(withTrimmedResponse(new CompleteMultipartUploadCommand(input)), abortOptions(signal)),
+      );
+      if (Key === input.Key) return true;
+      hasETag = ETag !== "";
+    } catch (error) {
+      failure = error as Error;
+    }
+    const isStored = await this.#holds(key, body, signal);
+    // For credentials that cannot read, an ETag is the only other evidence.
+    if (isStored ?? hasETag) return true;
+    if (isStored === undefined && failure.name === "NoSuchUpload") return false;
+    throw this.#connection.failure("write", key, failure);
   }
 
   /** Whether the stored object equals `body`. Undefined if the store does not permit the read. */
@@ -278,30 +309,25 @@ class S3Store implements ObjectStore {
   }
 }
 
-/** @returns the error if the server does not know the upload, as after a completion whose response was lost. */
-async function complete(
-  client: S3Client,
-  input: CompleteMultipartUploadCommandInput,
-  signal: AbortSignal | undefined,
-): Promise<Error | undefined> {
-  try {
-    // The status 200 is sent before the parts are joined, so only the body shows success.
-    required(await client.send(new CompleteMultipartUploadCommand(input), abortOptions(signal)), "ETag");
-    return undefined;
-  } catch (error) {
-    if ((error as Error).name !== "NoSuchUpload") throw error;
-    return error as Error;
-  }
-}
-
-function required<Field extends string>(output: { [_ in Field]?: string | undefined }, field: Field): string {
-  const value = output[field];
-  if (value === undefined || value === "") throw transient(`the response has no ${field}`);
-  return value;
-}
-
 function transient(reason: string): ClassifiedError {
   return new ClassifiedError(reason, { isTransient: true, hasResponse: true });
+}
+
+/**
+ * The SDK recognizes an error with status 200 only if `</Error>` ends the body. Followed by a newline, it would be parsed
+ * as a result, and an error may have a Key and an ETag too.
+ */
+function withTrimmedResponse(command: CompleteMultipartUploadCommand): CompleteMultipartUploadCommand {
+  command.middlewareStack.add(
+    (next) => async (args) => {
+      const result = await next(args);
+      const response = result.response as { body: Readable | Uint8Array };
+      response.body = Buffer.from((await text(response.body as Readable)).trim());
+      return result;
+    },
+    { step: "deserialize", priority: "low" },
+  );
+  return command;
 }
 
 /** DeleteObjects needs a checksum. The SDK sends CRC32, which older servers reject; all accept Content-MD5. */
