@@ -39,6 +39,24 @@ test("a retention takes effect for bases and for snapshots, and keeps the data o
   expect(listing).toContain("restorable from revision 2 ");
 });
 
+test("bases without a record expire in their turn, replace no other base, and are not reported as corrupt", async () => {
+  const scenario = await Scenario.create();
+  onTestFinished(() => scenario.close());
+  await scenario.start();
+  for (const key of ["a", "b", "c", "d"]) {
+    await scenario.write(key);
+    await scenario.takeBase();
+  }
+  await scenario.stop();
+  for (const { key } of (await scenario.bases()).slice(1, 3)) await scenario.store.remove(`${key}.json`);
+  const revisionsKeptBy = async (count: number): Promise<number[]> => {
+    await scenario.prune({ retention: { count, ageMs: 0 }, onDamaged: ({ key }) => expect.unreachable(key) });
+    return (await scenario.bases()).map(({ revision }) => revision);
+  };
+  expect(await revisionsKeptBy(3)).toEqual([1, 2, 3, 4, 5]);
+  expect(await revisionsKeptBy(2)).toEqual([4, 5]);
+});
+
 test("the backup continues after an ancestor's timeline is deleted", async () => {
   const scenario = await Scenario.create();
   onTestFinished(() => scenario.close());

@@ -65,8 +65,7 @@ export async function prune(pruning: Pruning): Promise<number> {
   for (; at > 0; at--) {
     const { base } = bases[at];
     if (base.isDisputed === true) continue;
-    if (await isIntact(pruning, base)) break;
-    pruning.onDamaged?.(base);
+    if (await isIntact(pruning, base, pruning.onDamaged)) break;
   }
   const oldest = bases[at];
   assert(at === 0 || bases.length - at >= retention.count, "retention keeps the configured number of bases");
@@ -113,10 +112,8 @@ async function removeDisputed(
       !hasBreak(summary, kept.base, bases[at + 1].base) &&
       base.index <= (reach ??= await restorableIndex(pruning, summary.timeline.id, kept.base));
     if (!isRedundant) [kept, reach] = [bases[at], undefined];
-    else if (removed === 0 && !(await isIntact(pruning, bases[successor].base))) {
-      pruning.onDamaged?.(bases[successor].base);
-      break;
-    } else {
+    else if (removed === 0 && !(await isIntact(pruning, bases[successor].base, pruning.onDamaged))) break;
+    else {
       await store.remove(`${base.key}.json`, signal);
       await store.remove(base.key, signal);
       removed += 2;
@@ -140,9 +137,13 @@ function hasBreak({ notes }: TimelineSummary, from: Base, to: Base): boolean {
   );
 }
 
-async function isIntact({ store, signal }: Pruning, { key }: Base): Promise<boolean> {
-  const record = await getMetadata(store, key, signal);
-  return record !== undefined && isBaseIntact(store, key, record, signal);
+/** A base without a record, as after an upload that seemed to fail, is not known to be either intact or corrupt. */
+async function isIntact({ store, signal }: Pruning, base: Base, onDamaged?: Pruning["onDamaged"]): Promise<boolean> {
+  const record = await getMetadata(store, base.key, signal);
+  if (record === undefined) return false;
+  if (await isBaseIntact(store, base.key, record, signal)) return true;
+  onDamaged?.(base);
+  return false;
 }
 
 /**
