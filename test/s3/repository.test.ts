@@ -13,7 +13,7 @@ import { Scenario, type Target } from "../backup/scenario.ts";
 import { CertificateAuthority } from "../support/certificates.ts";
 import { put as putKey, withClient } from "../support/client.ts";
 import { eventually } from "../support/eventually.ts";
-import { put } from "../support/member.ts";
+import { put, startReadyMember } from "../support/member.ts";
 import { metricLines } from "../support/metrics.ts";
 import { isSample } from "../support/nightly-files.ts";
 import { program, runAsync, ServerProcess } from "../support/process.ts";
@@ -201,5 +201,36 @@ describe.each(serverNames)("%s", (name) => {
         await member.kill();
       }
     });
+
+    if (!isSample)
+      test("a member and backup save upload a database in parts, at the first attempt", async () => {
+        const { url, flags } = scenario.target;
+        const dataDir = join(scenario.folder, "data");
+        const keys = Array.from({ length: 10 }, (_, at) => `key${at}`);
+        const filled = await startReadyMember({ dataDir });
+        for (const key of keys) await put(filled, key, randomBytes(500_000).toString("hex"));
+        await filled.stop();
+        const isScheduled = name === "Ceph";
+        const args = [`--quorate-backup-url=${url}`, `--quorate-backup-s3-endpoint=${server.endpoint}`];
+        if (isScheduled) args.push(`--quorate-backup-dir=${url}/scheduled`, "--quorate-backup-schedule=* * * * *");
+        const member = await ServerProcess.start({ dataDir, args, env: awsEnvironment });
+        try {
+          const errors = (): string[] => member.lines.filter((line) => line.includes('"level":"error"'));
+          const messages = ["uploaded a base backup", ...(isScheduled ? ["saved a backup"] : [])];
+          const hasEnded = (): boolean =>
+            errors().length > 0 || messages.every((text) => member.lines.join().includes(text));
+          await eventually("the uploads end", hasEnded, { limitMs: 150_000, pauseMs: 200 });
+          expect(errors()).toEqual([]);
+          const source = [`--endpoints=${member.endpoint}`, "--command-timeout=60s", "--dial-timeout=60s"];
+          const { code, stderr } = await quorate(["backup", "save", `--dir=${url}/saved`, ...source, ...flags]);
+          expect([code, stderr]).toEqual([0, expect.not.stringContaining("Retrying")]);
+        } finally {
+          await member.kill();
+        }
+        expect((await scenario.bases()).map(({ size }) => size > 8 << 20)).toEqual([true]);
+        expect(await scenario.restoredKeys()).toEqual(keys);
+        for (const folder of isScheduled ? ["saved", "scheduled"] : ["saved"])
+          expect(await scenario.succeed("backup", "verify", `${url}/${folder}`)).toContain("as recorded");
+      });
   });
 });

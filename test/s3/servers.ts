@@ -1,10 +1,12 @@
-/** Real S3 servers on the loopback interface. Garage ignores conditional writes. */
+/** Real S3 servers on the loopback interface. Garage ignores conditional writes, and Ceph 16 completes a multipart upload with an empty ETag. */
 import { execFile } from "node:child_process";
-import { writeFileSync } from "node:fs";
+import { randomUUID } from "node:crypto";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { promisify } from "node:util";
 import { CreateBucketCommand, PutObjectCommand, S3Client } from "@aws-sdk/client-s3";
 import { eventually } from "../support/eventually.ts";
+import { isSample } from "../support/nightly-files.ts";
 import { freePorts, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
 
 export const accessKeyId = `GK${"0123456789ab".repeat(2)}`;
@@ -40,7 +42,12 @@ export interface User {
 type Launch = (
   folder: string,
   users: readonly User[],
-) => Promise<{ readonly process: ServerProcess; readonly prepare?: () => Promise<void> }>;
+) => Promise<{
+  readonly process: ServerProcess;
+  /** The daemons that `process` depends on. */
+  readonly backends?: readonly ServerProcess[];
+  readonly prepare?: () => Promise<void>;
+}>;
 
 const tool = (name: string, program: string): string => resolve("node_modules/.cache/tools", name, "bin", program);
 
@@ -120,8 +127,69 @@ api_bind_addr = "127.0.0.1:${port}"
   };
 };
 
-const launchers = { SeaweedFS: launchSeaweedFs, Garage: launchGarage };
-export const serverNames = ["SeaweedFS", "Garage"] as const;
+/** One monitor, one OSD that keeps its objects in memory, and the gateway. */
+const launchCeph: Launch = async (folder) => {
+  const [port, monitorPort] = await freePorts(2);
+  const libraries = resolve("node_modules/.cache/tools/ceph/libraries");
+  const env = { CEPH_CONF: join(folder, "ceph.conf"), LD_LIBRARY_PATH: `${libraries}:${libraries}/ceph` };
+  writeFileSync(
+    env.CEPH_CONF,
+    `[global]
+fsid = ${randomUUID()}
+mon_host = [v2:127.0.0.1:${monitorPort}]
+auth_cluster_required = none
+auth_service_required = none
+auth_client_required = none
+ms_mon_client_mode = crc
+keyring = ${folder}/keyring
+run_dir = ${folder}
+crash_dir = ${folder}
+log_file =
+mon_cluster_log_to_file = false
+plugin_dir = ${libraries}/ceph
+erasure_code_dir = ${libraries}/ceph/erasure-code
+osd_class_dir = ${libraries}/rados-classes
+mon_data = ${folder}/mon
+mon_data_avail_crit = 0
+osd_data = ${folder}/osd
+osd_objectstore = memstore
+osd_crush_chooseleaf_type = 0
+osd_pool_default_size = 1
+osd_pool_default_pg_num = 1
+osd_pool_default_pg_autoscale_mode = off
+rgw_data = ${folder}
+rgw_frontends = beast endpoint=127.0.0.1:${port}
+[osd]
+public_addr = 127.0.0.1
+cluster_addr = 127.0.0.1
+`,
+  );
+  const run = (program: string, ...args: string[]): Promise<unknown> =>
+    promisify(execFile)(tool("ceph", program), args, { env, timeout: 100_000 });
+  const daemon = (program: string, ...flags: string[]): ServerProcess =>
+    ServerProcess.spawn({ command: tool("ceph", program), flags: ["-d", ...flags], env, port, peerUrl: "" });
+  mkdirSync(join(folder, "osd"));
+  await run("ceph-mon", "--id=a", "--mkfs");
+  await run("ceph-osd", "--id=0", "--mkfs", "--no-mon-config");
+  const backends = [daemon("ceph-mon", "--id=a"), daemon("ceph-osd", "--id=0")];
+  return {
+    process: daemon("radosgw"),
+    backends,
+    async prepare() {
+      await eventually("the gateway responds", () => fetch(`http://127.0.0.1:${port}`), {
+        pauseMs: 200,
+        limitMs: 100_000,
+      });
+      const keys = [`--access-key=${accessKeyId}`, `--secret-key=${secretAccessKey}`];
+      await run("radosgw-admin", "user", "create", "--uid=admin", "--display-name=admin", ...keys);
+    },
+  };
+};
+
+const launchers = { SeaweedFS: launchSeaweedFs, Garage: launchGarage, Ceph: launchCeph };
+export const serverNames: readonly (keyof typeof launchers)[] = isSample
+  ? ["SeaweedFS", "Garage"]
+  : ["SeaweedFS", "Garage", "Ceph"];
 
 export function sdkClient(endpoint: string, user = accessKeyId): S3Client {
   process.env["AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED"] = "true";
@@ -131,10 +199,10 @@ export function sdkClient(endpoint: string, user = accessKeyId): S3Client {
 /** Resolves when {@link bucket} accepts writes. */
 export async function startS3Server(name: keyof typeof launchers, users: readonly User[] = []): Promise<S3Server> {
   const folder = temporaryFolder();
-  const { process: server, prepare } = await launchers[name](folder, users);
+  const { process: server, backends = [], prepare } = await launchers[name](folder, users);
   const { endpoint, port } = server;
   const stop = async (): Promise<void> => {
-    await server.kill();
+    for (const each of [server, ...backends]) await each.kill();
     removeFolder(folder);
   };
   const client = sdkClient(endpoint);
@@ -154,7 +222,8 @@ export async function startS3Server(name: keyof typeof launchers, users: readonl
     return { endpoint, port, process: server, stop };
   } catch (cause) {
     await stop();
-    throw new Error(`${name} did not start:\n${server.lines.slice(-20).join("\n")}`, { cause });
+    const lines = [...backends, server].flatMap((each) => each.lines.slice(-20));
+    throw new Error(`${name} did not start:\n${lines.join("\n")}`, { cause });
   } finally {
     client.destroy();
   }
