@@ -1,6 +1,7 @@
 /*
  * An LD_PRELOAD library that stalls the disk of a process. While $STALL_CONTROL is a symbolic link to `syncs:PREFIX` or
  * `writes:PREFIX`, no fsync of a file whose path begins with PREFIX starts. With `writes`, no write starts either.
+ * With `no-syncs:PREFIX`, such an fsync succeeds without reaching the disk.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -14,24 +15,26 @@
 #define REAL(name) ((__typeof__(&name))dlsym(RTLD_NEXT, #name))
 #define POLL_MICROSECONDS 5000
 
-static int is_stalled(int fd, int is_sync) {
+/* The first letter of the control link if it applies to this call, or 0. */
+static char mode_of(int fd, int is_sync) {
   char control[4096] = "", link[32], path[4096] = "";
   if (readlink(getenv("STALL_CONTROL"), control, sizeof control - 1) < 0) return 0;
   if (!is_sync && control[0] != 'w') return 0;
   const char *prefix = strchr(control, ':') + 1;
   snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
-  return readlink(link, path, sizeof path - 1) > 0 && strncmp(path, prefix, strlen(prefix)) == 0;
+  return readlink(link, path, sizeof path - 1) > 0 && strncmp(path, prefix, strlen(prefix)) == 0 ? control[0] : 0;
 }
 
-static void wait_for_disk(int fd, int is_sync) {
+/* Returns whether to make the call. */
+static int wait_for_disk(int fd, int is_sync) {
   int saved = errno;
-  while (is_stalled(fd, is_sync)) usleep(POLL_MICROSECONDS);
+  char mode;
+  while ((mode = mode_of(fd, is_sync)) != 0 && mode != 'n') usleep(POLL_MICROSECONDS);
   errno = saved;
+  return mode == 0;
 }
 
-#define STALLED(name, is_sync, ...) \
-  wait_for_disk(fd, is_sync);       \
-  return REAL(name)(__VA_ARGS__)
+#define STALLED(name, is_sync, ...) return wait_for_disk(fd, is_sync) ? REAL(name)(__VA_ARGS__) : 0
 
 int fsync(int fd) { STALLED(fsync, 1, fd); }
 int fdatasync(int fd) { STALLED(fdatasync, 1, fd); }

@@ -22,6 +22,11 @@ export class DiskStall {
     symlinkSync(`${calls}:${realpathSync(directory)}/`, this.env.STALL_CONTROL);
   }
 
+  /** Makes every fsync below `directory` succeed immediately, however busy the machine's disk is. */
+  skipSyncs(directory: string): void {
+    symlinkSync(`no-syncs:${realpathSync(directory)}/`, this.env.STALL_CONTROL);
+  }
+
   end(): void {
     rmSync(this.env.STALL_CONTROL, { force: true });
   }

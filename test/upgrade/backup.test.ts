@@ -3,7 +3,9 @@ import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFailed, onTestFinished, test } from "vitest";
 import { execute } from "../backup/procedure.ts";
+import { DiskStall } from "../support/disk-stall.ts";
 import { eventually } from "../support/eventually.ts";
+import { metricLines } from "../support/metrics.ts";
 import { freePorts, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { currentBin } from "./mixed-cluster.ts";
 import { buildPreviousRelease } from "./previous-release.ts";
@@ -14,7 +16,16 @@ test("each release continues, restores and verifies the other's timelines", asyn
   onTestFinished(() => removeFolder(folder));
   const repository = join(folder, "repository");
   const [client, peer] = await freePorts(2);
-  const args = ["--quorate-auto-join", "--quorate-auto-join-restore", `--quorate-backup-url=${repository}`];
+  // A shutdown waits three seconds for the last upload, whose fsyncs can take longer when other tests keep the disk busy.
+  const disk = new DiskStall(folder);
+  disk.skipSyncs(folder);
+  const args = [
+    "--quorate-auto-join",
+    "--quorate-auto-join-restore",
+    `--quorate-backup-url=${repository}`,
+    // After a member's first upload, only its shutdown causes another one.
+    "--quorate-backup-interval=1h",
+  ];
   const starts = [
     { bin: previousBin, volume: 1 },
     { bin: currentBin, volume: 1 },
@@ -24,23 +35,31 @@ test("each release continues, restores and verifies the other's timelines", asyn
   ];
   for (const [count, { bin, volume }] of starts.entries()) {
     const dataDir = join(folder, `volume-${volume}`);
-    const server = await ServerProcess.start({ command: join(bin, "etcd"), dataDir, args, ports: { client, peer } });
+    const server = await ServerProcess.start({
+      command: join(bin, "etcd"),
+      dataDir,
+      args,
+      env: disk.env,
+      ports: { client, peer },
+    });
     onTestFinished(() => server.kill());
     onTestFailed(() => console.error(`== ${server.command} on volume ${volume}\n${server.lines.join("\n")}`));
     const run = (commands: string): Promise<string> => execute(commands, { ETCDCTL_ENDPOINTS: server.endpoint });
-    const keys = await run(`etcdctl put key${count} v; etcdctl get --prefix key --keys-only`);
-    expect(keys.match(/key/g)).toHaveLength(count + 1);
-    const { header } = JSON.parse(await run("etcdctl get key0 --write-out=json")) as { header: { revision: number } };
-    // A shutdown waits only three seconds for the last upload, which an overloaded machine can exceed.
-    await eventually(
-      "the repository has the put",
-      async () => {
-        const metrics = await (await fetch(`${server.endpoint}/metrics`)).text();
-        return Number(/^quorate_backup_window_end_revision (.*)/m.exec(metrics)?.[1]) >= header.revision;
-      },
-      { pauseMs: 100 },
-    );
+    const uploadedRevision = async (): Promise<number> =>
+      Number((await metricLines(server.endpoint, "quorate_backup_window_end_revision"))[0].split(" ")[1]);
+    const put = async (key: string): Promise<number> =>
+      (JSON.parse(await run(`etcdctl put ${key} v --write-out=json`)) as { header: { revision: number } }).header
+        .revision;
+    await eventually("the timeline has a base", async () => (await uploadedRevision()) > 0, { pauseMs: 100 });
+    // This put may become the first upload.
+    await put("other");
+    const revision = await put(`key${count}`);
+    expect((await run("etcdctl get --prefix key --keys-only")).match(/key/g)).toHaveLength(count + 1);
     await server.stop();
+    const objects = readdirSync(repository, { recursive: true, encoding: "utf8" });
+    expect(objects, "the shutdown uploads the last put").toContainEqual(
+      expect.stringMatching(`/changes/.*-r${revision}-`),
+    );
     expect(readdirSync(join(repository, "timelines"))).toHaveLength(volume);
   }
   for (const bin of [previousBin, currentBin]) {
