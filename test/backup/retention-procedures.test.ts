@@ -1,6 +1,7 @@
 /** The procedures under "Retention" in backup.md and continuous-backup.md. */
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import { bytesBody } from "../../src/backup/store/transfer.ts";
 import { eventually } from "../support/eventually.ts";
 import { removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { commandsOf, execute } from "./procedure.ts";
@@ -55,6 +56,21 @@ test("bases without a record expire in their turn, replace no other base, and ar
   };
   expect(await revisionsKeptBy(3)).toEqual([1, 2, 3, 4, 5]);
   expect(await revisionsKeptBy(2)).toEqual([4, 5]);
+});
+
+test.each(["{", "{}"])("a base whose record is %s is reported as corrupt", async (record) => {
+  const scenario = await Scenario.create();
+  onTestFinished(() => scenario.close());
+  await scenario.start();
+  await scenario.write("a");
+  await scenario.takeBase();
+  await scenario.stop();
+  const [, { key }] = await scenario.bases();
+  await scenario.store.put(`${key}.json`, bytesBody(Buffer.from(record)));
+  const reported: string[] = [];
+  await scenario.prune({ retention: { count: 1, ageMs: 0 }, onDamaged: (base) => reported.push(base.key) });
+  expect(reported).toEqual([key]);
+  expect(await scenario.bases()).toHaveLength(2);
 });
 
 test("the backup continues after an ancestor's timeline is deleted", async () => {

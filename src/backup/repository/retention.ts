@@ -2,6 +2,7 @@
 import { assert } from "../../base/assert.ts";
 import type { Retention } from "../catalog.ts";
 import type { ObjectStore } from "../store/object-store.ts";
+import { getJson } from "../store/transfer.ts";
 import { isBaseIntact, listBasesFolder } from "./bases.ts";
 import { type Base, manifestKey, noteKey, timelinesFolder, verificationKey } from "./keys.ts";
 import { isSameLog } from "./lineage.ts";
@@ -140,9 +141,8 @@ function hasBreak({ notes }: TimelineSummary, from: Base, to: Base): boolean {
 /** A base without a record, as after an upload that seemed to fail, is not known to be either intact or corrupt. */
 async function isIntact({ store, signal }: Pruning, base: Base, onDamaged?: Pruning["onDamaged"]): Promise<boolean> {
   const record = await getMetadata(store, base.key, signal);
-  if (record === undefined) return false;
-  if (await isBaseIntact(store, base.key, record, signal)) return true;
-  onDamaged?.(base);
+  if (record !== undefined && (await isBaseIntact(store, base.key, record, signal))) return true;
+  if (record !== undefined || (await getJson(store, `${base.key}.json`, signal)) !== undefined) onDamaged?.(base);
   return false;
 }
 
