@@ -172,12 +172,7 @@ export class PeerClient {
   }
 
   /** @returns `unsupported` if the peer, or a proxy before it, lacks this endpoint. */
-  async deleteWaiter(
-    url: string,
-    clusterId: bigint,
-    waiter: WaiterRequest,
-    timeoutMs: number,
-  ): Promise<WaiterOutcome | "unsupported"> {
+  async deleteWaiter(url: string, clusterId: bigint, waiter: WaiterRequest, timeoutMs: number): Promise<WaiterOutcome> {
     const fields = [["X-Etcd-Cluster-Id", formatId(clusterId)]] as const;
     const body = encodeWaiterRequest(waiter);
     const request = { method: "POST", base: peerUrlOf(url), path: waiterPath, fields, body, isFrequent: true } as const;

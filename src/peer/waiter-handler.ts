@@ -11,9 +11,9 @@ export const waiterPath = "/quorate/waiter";
 
 /**
  * `done`: the key is gone, or a repetition would fail too. `again`: the sender must catch up and decide again.
- * `unavailable`: the leader cannot search its log that far. Every sender treats that status like an unreachable leader.
+ * `unavailable`: the leader cannot search its log that far. An unreachable leader counts as that. `unsupported`: it lacks this route.
  */
-export const waiterStatuses = { done: 200, again: 409, unavailable: 503 } as const;
+export const waiterStatuses = { done: 200, unsupported: 404, again: 409, unavailable: 503 } as const;
 export type WaiterOutcome = keyof typeof waiterStatuses;
 
 export interface WaiterRequest {

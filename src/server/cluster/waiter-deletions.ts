@@ -8,11 +8,11 @@ import type { PeerClient } from "../../peer/client.ts";
 import type { WaiterOutcome, WaiterRequest } from "../../peer/waiter-handler.ts";
 import { slicerOf } from "../../platform/slicer.ts";
 import type { EtcdError } from "../../wire/errors.ts";
-import { encodeTxnRequest } from "../../wire/hot/txn-request.ts";
+import { encodeTxnRequest, readFirstCompare } from "../../wire/hot/txn-request.ts";
 import { type Entry, EntryType } from "../../wire/raft/types.ts";
-import { decodeEntryRequest, shortEntryBytesMax } from "../apply/entry-request.ts";
+import { decodeEntryRequest } from "../apply/entry-request.ts";
 import type { MemberContext } from "../consensus/member-context.ts";
-import { deleteIfCreatedAt, type DeletionOutcome, isTransient, type WaiterKeys } from "../contract/waiter-keys.ts";
+import { deleteIfCreatedAt, isFinal, type WaiterKeys } from "../contract/waiter-keys.ts";
 
 /** How much of its log the leader searches at a time. */
 const searchBytesMax = 4 << 20;
@@ -37,7 +37,7 @@ export class WaiterDeletions implements WaiterKeys {
     return node.isLeader || leaderLoss.hasJustHeardLeader;
   }
 
-  async deleteUnlessJoined(deletion: Omit<WaiterRequest, "index">): Promise<DeletionOutcome> {
+  async deleteUnlessJoined(deletion: Omit<WaiterRequest, "index">): Promise<WaiterOutcome> {
     const { base, membership, client } = this.#parts;
     const { node } = base.consensus;
     const request = { ...deletion, index: base.applied.index };
@@ -76,14 +76,13 @@ export class WaiterDeletions implements WaiterKeys {
     const error = await new Promise<EtcdError | undefined>((done) =>
       consensus.proposeAsLeader("txn", txn, done, caller, veto),
     );
-    return objection ?? (error !== undefined && isTransient(error) ? "again" : "done");
+    return objection ?? (error === undefined || isFinal(error) ? "done" : "again");
   }
 
-  /** Decodes only short entries, so a long one counts if it contains the key's bytes. */
   mayBeJoin({ type, data }: Entry, key: Uint8Array): boolean {
-    if (!Buffer.from(data.buffer, data.byteOffset, data.length).includes(key as Buffer)) return false;
-    if (type !== EntryType.Normal || data.length > shortEntryBytesMax) return true;
-    const request = decodeEntryRequest(data);
+    const bytes = Buffer.from(data.buffer, data.byteOffset, data.length);
+    if (type !== EntryType.Normal || !bytes.includes(key as Buffer)) return false;
+    const request = decodeEntryRequest(data, readFirstCompare);
     return request.kind === "txn" && request.txn.compare.some((compare) => equalBytes(compare.key, key));
   }
 }

@@ -1,15 +1,12 @@
 /** What the Lock and Election services need from the Raft log to delete a key that may hold a lock; see decision 0020. */
 import { emptyBytes, equalBytes } from "../../base/bytes.ts";
 import type { WaiterOutcome, WaiterRequest } from "../../peer/waiter-handler.ts";
-import type { EtcdError, ReasonName } from "../../wire/errors.ts";
+import { EtcdError, type ReasonName } from "../../wire/errors.ts";
 import { type Compare, CompareResult, CompareTarget, type RequestOp, type TxnRequest } from "../../wire/hot/types.ts";
 import type { ApplyResult } from "./apply-result.ts";
 
 /** The joins that a member keeps for one key until they are withdrawn. With more, the key may stay. */
 export const withdrawnJoinsMax = 1_024;
-
-/** An unreachable leader counts as `unavailable`. */
-export type DeletionOutcome = WaiterOutcome | "unsupported";
 
 export interface WaiterKeys {
   /** Called before the applied index includes the entry. @param txn - borrowed. @param result - undefined after an error. */
@@ -19,7 +16,7 @@ export interface WaiterKeys {
   /** Whether this member is the leader, or has just heard from it. */
   readonly isInContact: boolean;
   /** Has the leader delete the key, unless its log has a join for the key that {@link onTxnApplied} has not reported yet. */
-  deleteUnlessJoined(deletion: Omit<WaiterRequest, "index">): Promise<DeletionOutcome>;
+  deleteUnlessJoined(deletion: Omit<WaiterRequest, "index">): Promise<WaiterOutcome>;
 }
 
 const transientReasons = new Set<ReasonName>([
@@ -32,9 +29,10 @@ const transientReasons = new Set<ReasonName>([
   "tooManyRequests",
 ]);
 
-/** Whether a deletion that failed with this error is repeated. After any other, such as an expired token, the key stays. */
-export function isTransient({ reason }: EtcdError): boolean {
-  return transientReasons.has(reason) || reason.startsWith("timeout");
+/** Whether a repetition would fail too, as with an expired token. The key then stays. @throws any error but an {@link EtcdError}. */
+export function isFinal(error: unknown): boolean {
+  if (!(error instanceof EtcdError)) throw error;
+  return !transientReasons.has(error.reason) && !error.reason.startsWith("timeout");
 }
 
 export function createRevisionIs(key: Uint8Array, createRevision: number): Compare {

@@ -2,16 +2,22 @@
 import { expect, type MockInstance, onTestFinished, test, vi } from "vitest";
 import { recipes } from "../../../test/support/recipe-methods.ts";
 import { outcomeOf, type ServedCluster, startServedCluster } from "../../../test/support/served-cluster.ts";
+import { call } from "../../../test/support/service-member.ts";
 import { type Method, methods } from "../../client/methods.ts";
 import { PeerClient } from "../../peer/client.ts";
 import type { MemberConfig } from "../contract/config.ts";
+import { withdrawnJoinsMax } from "../contract/waiter-keys.ts";
 
 const name = Buffer.from("q");
 const key = Buffer.from("q/2");
 /** A follower that is this slow applies its own proposal only after the election timeout. */
 const slowSyncMs = 1_200;
 /** The value that another client puts every 160 ms. */
-const loads = { idle: undefined, "6 MB/s": Buffer.alloc(1e6, "x"), "values that name the key": key };
+const loads = {
+  idle: undefined,
+  "6 MB/s": Buffer.alloc(1e6, "x"),
+  "values that name the key": Buffer.alloc(20_000, key),
+};
 const routes = ["open", "refused", "dropped", "missing"] as const;
 
 type Recipe = Method<object, unknown>;
@@ -130,6 +136,57 @@ test("the backoff for one key does not delay another", async () => {
     await cluster.scheduler.runFor(300);
     expect(await count()).toBe(0n);
   }
+});
+
+test.each(routes)("300 keys behind a slow disk leave their queues together; route to the leader: %s", async (route) => {
+  const served = await start();
+  const { cluster, leader, follower } = served;
+  const names = Array.from({ length: 300 }, (_, at) => Buffer.from(`q${at}`));
+  const count = async (): Promise<bigint> =>
+    (await leader.call(methods.range, { key: name, rangeEnd: Buffer.from("r"), countOnly: true })).count;
+  if (route === "missing") observeRequests().mockResolvedValue("unsupported");
+  else if (route !== "open") cluster.internet.link(follower.virtual.host, leader.virtual.host).dials = route;
+  await cluster.run(Promise.all(names.map((each) => leader.send(recipes.lock, { name: each, lease: 1n }))));
+  await cluster.scheduler.runFor(200);
+  const resume = follower.pauseApply();
+  for (const each of names)
+    void outcomeOf(call(follower.client, recipes.lock, { name: each, lease: 2n }, { timeoutMs: 100 }));
+  await cluster.scheduler.runFor(200);
+  expect(await count()).toBe(600n);
+  follower.virtual.platform.disk.times.syncMs = slowSyncMs;
+  resume();
+  // The leader is always asked first, because it may know of a retry. Dropped dials allow 16 requests per election timeout.
+  await cluster.scheduler.runFor(route === "dropped" ? 25_000 : 4 * slowSyncMs);
+  expect(await count()).toBe(300n);
+});
+
+test("a shutdown does not wait for the backoff", async () => {
+  const served = await start();
+  const { cluster, leader, follower } = served;
+  const requests = observeRequests();
+  cluster.internet.link(follower.virtual.host, leader.virtual.host).dials = "refused";
+  (await failLate(served, recipes.lock))();
+  await cluster.scheduler.runUntil(() => requests.mock.calls.length >= 8);
+  await cluster.scheduler.runFor(50);
+  cluster.internet.healAll();
+  void follower.services.endWaits();
+  await cluster.scheduler.runFor(500);
+  expect(await exists(served)).toBe(false);
+});
+
+test("a waiting call leaves the queue after more joins elsewhere than a member keeps", async () => {
+  const served = await start();
+  const { cluster, leader, follower } = served;
+  await leader.call(recipes.lock, { name, lease: 1n });
+  const controller = new AbortController();
+  void outcomeOf(follower.sendUntil(controller.signal, recipes.lock, { name, lease: 2n }));
+  await cluster.scheduler.runFor(100);
+  const join = { compare: [{ key, target: 1, createRevision: 0n }] };
+  for (let count = 0; count <= withdrawnJoinsMax; count++) await leader.call(methods.txn, join);
+  await cluster.scheduler.runFor(100);
+  controller.abort();
+  await cluster.scheduler.runFor(100);
+  expect(await exists(served)).toBe(false);
 });
 
 /** Runs `overtake` after the follower has created its first request, and before that is sent. @returns the leader's response. */

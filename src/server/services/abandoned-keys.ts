@@ -1,26 +1,29 @@
 /** Deletes the keys of failed Lock and Campaign calls, and repeats that until it succeeds. See docs/decisions/0020-failed-lock-calls.md. */
 import { backoffMs } from "../../base/backoff.ts";
 import { prefixEnd } from "../../base/bytes.ts";
+import type { WaiterOutcome } from "../../peer/waiter-handler.ts";
 import { orTimeout } from "../../platform/or-timeout.ts";
 import { sleep } from "../../platform/sleep.ts";
-import { EtcdError } from "../../wire/errors.ts";
 import { CompareResult, type TxnRequest } from "../../wire/hot/types.ts";
 import type { Member } from "../contract/member.ts";
-import { createRevisionIs, deleteIfCreatedAt, isTransient, withdrawal } from "../contract/waiter-keys.ts";
+import { createRevisionIs, deleteIfCreatedAt, isFinal, withdrawal } from "../contract/waiter-keys.ts";
 import { get, pairsOf, rangeOf } from "./local-client.ts";
 import type { RunningRecipes } from "./running-recipes.ts";
 import { type Claim, cleanUpOf, isAbandoned, isExclusive, type Place, WaiterClaims } from "./waiter-claims.ts";
 
-/** Limits the connections to the leader. */
-const concurrentDeletionsMax = 16;
+/** The keys that share one ReadIndex, and their connections to the leader. */
+const batchMax = 1_024;
+const connectionsMax = 16;
 const retryDelayMsMax = 5_000;
 
 export class AbandonedKeys {
   readonly claims: WaiterClaims;
   readonly #member: Member;
   readonly #recipes: RunningRecipes;
-  /** The failed attempts for each claim, and the monotonic time of the next. */
-  readonly #queue = new Map<Claim, { readonly failures: number; readonly nextMs: number }>();
+  /** The failed attempts for each claim, and the monotonic time of the last. */
+  readonly #queue = new Map<Claim, { readonly failures: number; readonly failedMs: number }>();
+  /** The latest request on each connection to the leader. */
+  readonly #requests: Promise<unknown>[] = [];
   #isRunning = false;
 
   constructor(member: Member, recipes: RunningRecipes) {
@@ -30,7 +33,7 @@ export class AbandonedKeys {
   }
 
   add(claim: Claim): void {
-    this.#queue.set(claim, { failures: 0, nextMs: -Infinity });
+    this.#queue.set(claim, { failures: 0, failedMs: -Infinity });
     if (this.#isRunning) return;
     this.#isRunning = true;
     this.#recipes.add(this.#run().catch((error: Error) => this.#member.lifecycle.fail(error)));
@@ -57,7 +60,7 @@ export class AbandonedKeys {
   }
 
   /** @param giveUp - called after an error that a repetition would have too. @returns undefined after any error, or a timeout. */
-  #outcomeOf<Outcome>(proposing: Promise<Outcome>, giveUp: () => void): Promise<Outcome | undefined> {
+  #outcomeOf<Result>(proposing: Promise<Result>, giveUp: () => void): Promise<Result | undefined> {
     const { platform, config } = this.#member;
     const outcome = proposing.catch((error: unknown) => {
       if (isFinal(error)) giveUp();
@@ -71,9 +74,8 @@ export class AbandonedKeys {
     const { platform, config, lifecycle } = this.#member;
     while (this.#queue.size > 0 && !lifecycle.isStopping) {
       const batch = this.#nextBatch();
-      // The ReadIndex applies the joins of the retries that were made while this member was cut off.
-      const isCurrent = batch.length > 0 && (await new Promise((done) => this.#member.readIndex(done))) === undefined;
-      if (isCurrent) await Promise.all(batch.map((claim) => this.#attempt(claim)));
+      if (batch.length > 0 && (await this.#catchUp()))
+        await Promise.all(batch.map((each, at) => this.#attempt(each, at)));
       else await sleep(platform.clock, config.heartbeatIntervalMs);
     }
     this.#isRunning = false;
@@ -81,54 +83,58 @@ export class AbandonedKeys {
 
   #nextBatch(): Claim[] {
     const nowMs = this.#member.platform.clock.monotonic();
+    const first = this.#member.config.heartbeatIntervalMs;
+    const backoff = { first, max: this.#recipes.isStopping ? first : retryDelayMsMax };
     const batch: Claim[] = [];
-    for (const [claim, { nextMs }] of this.#queue)
-      if (nextMs <= nowMs && batch.push(claim) === concurrentDeletionsMax) break;
+    for (const [claim, { failures, failedMs }] of this.#queue)
+      if (nowMs >= failedMs + backoffMs(backoff, failures - 1) && batch.push(claim) === batchMax) break;
     return batch;
   }
 
-  async #attempt(claim: Claim): Promise<void> {
-    const { platform, config } = this.#member;
-    if (claim.running === 0) await Promise.all([this.#delete(claim), this.#withdraw(claim)]);
-    const { failures } = this.#queue.get(claim)!;
-    const delayMs = backoffMs({ first: config.heartbeatIntervalMs, max: retryDelayMsMax }, failures);
-    this.#queue.delete(claim);
-    if (isAbandoned(claim))
-      this.#queue.set(claim, { failures: failures + 1, nextMs: platform.clock.monotonic() + delayMs });
+  /** Applies the joins of the retries that were made while this member was cut off. @returns false after an error. */
+  #catchUp(): Promise<boolean> {
+    return new Promise((resolve) => this.#member.readIndex((error) => resolve(error === undefined)));
   }
 
-  async #delete(claim: Claim): Promise<void> {
-    const { cleanUp } = claim;
-    if (cleanUp.state !== "due") return;
-    const { createRevision } = cleanUp;
-    const { client, key } = claim.place;
-    try {
-      const outcome = isExclusive(cleanUp) ? await client.deleteUnlessJoined(key, createRevision) : undefined;
-      if (outcome === "done") return this.claims.endCleanUp(claim, createRevision);
-      if (outcome === "again" || claim.running > 0) return;
-      if (!cleanUp.isFirst) await this.leaveUnlessFirst(claim, createRevision);
-      const remaining = cleanUpOf(claim, createRevision);
-      if (remaining?.isFirst === true && (outcome === "unsupported" || !isExclusive(remaining)))
-        this.claims.leaveToRetries(claim, remaining);
-    } catch (error) {
-      if (isFinal(error)) this.claims.endCleanUp(claim, createRevision);
-    }
+  async #attempt(claim: Claim, position: number): Promise<void> {
+    await Promise.all([this.#delete(claim, position % connectionsMax), this.#withdraw(claim)]);
+    const failures = this.#queue.get(claim)!.failures + 1;
+    this.#queue.delete(claim);
+    if (isAbandoned(claim)) this.#queue.set(claim, { failures, failedMs: this.#member.platform.clock.monotonic() });
+  }
+
+  async #delete(claim: Claim, connection: number): Promise<void> {
+    const outcome = isExclusive(claim)
+      ? await (this.#requests[connection] = this.#request(claim, this.#requests[connection]))
+      : undefined;
+    // The request may have waited long for its connection.
+    if (outcome === "done" || outcome === "again" || (outcome !== undefined && !(await this.#catchUp()))) return;
+    const { cleanUp, running } = claim;
+    if (cleanUp.state !== "due" || running > 0) return;
+    if (!cleanUp.isFirst) await this.leaveUnlessFirst(claim, cleanUp.createRevision);
+    const remaining = cleanUpOf(claim, cleanUp.createRevision);
+    if (remaining?.isFirst === true && (outcome === "unsupported" || !isExclusive(claim)))
+      this.claims.leaveToRetries(claim, remaining);
+  }
+
+  async #request(claim: Claim, previous: Promise<unknown> | undefined): Promise<WaiterOutcome> {
+    await previous;
+    const { cleanUp, place, running } = claim;
+    if (cleanUp.state !== "due" || running > 0 || !isExclusive(claim)) return "again";
+    const deleting = place.client.deleteUnlessJoined(place.key, cleanUp.createRevision);
+    const outcome = await deleting.catch((error: unknown) => (isFinal(error) ? "done" : "again"));
+    if (outcome === "done") this.claims.endCleanUp(claim, cleanUp.createRevision);
+    return outcome;
   }
 
   /** Returns the key to the member that has left it to these joins. */
   async #withdraw(claim: Claim): Promise<void> {
     const requestIds = [...claim.toWithdraw];
-    if (requestIds.length === 0) return;
+    if (requestIds.length === 0 || claim.running > 0) return;
     const forget = (): void => this.claims.forget(claim, requestIds);
     const withdrawing = claim.place.client.cleanUp(withdrawal(claim.place.key, requestIds), () => false);
     await this.#outcomeOf(withdrawing.then(forget), forget);
   }
-}
-
-/** @throws the error, unless it is an {@link EtcdError}. */
-function isFinal(error: unknown): boolean {
-  if (!(error instanceof EtcdError)) throw error;
-  return !isTransient(error);
 }
 
 function deleteUnlessFirst({ prefix, key }: Place, createRevision: number): TxnRequest {

@@ -13,6 +13,7 @@ import { copyBytes, emptyBytes } from "../../base/bytes.ts";
 import type { UnaryCall } from "../../grpc/calls.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import type { WatchSink } from "../../mvcc/watch/watch-stream.ts";
+import type { WaiterOutcome } from "../../peer/waiter-handler.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import { decodeKeyValue } from "../../wire/hot/key-value.ts";
 import { encodeDeleteRangeRequest } from "../../wire/hot/kv-requests.ts";
@@ -26,7 +27,7 @@ import {
 } from "../../wire/hot/types.ts";
 import type { ApplyResult, DeleteRangeResult, LeaseGrantResult, TxnResult } from "../contract/apply-result.ts";
 import type { Member, ProposalCallback, RequestOwner } from "../contract/member.ts";
-import { deleteIfCreatedAt, type DeletionOutcome } from "../contract/waiter-keys.ts";
+import { deleteIfCreatedAt } from "../contract/waiter-keys.ts";
 import type { ServiceContext } from "./service-context.ts";
 import type { Wait } from "./wait.ts";
 import type { ClientCall } from "./waiting-requests.ts";
@@ -95,7 +96,7 @@ export class LocalClient {
   }
 
   /** Call it after a ReadIndex. @see WaiterKeys.deleteUnlessJoined. @throws {EtcdError} if the caller may not delete the key. */
-  deleteUnlessJoined(key: Uint8Array, createRevision: number): Promise<DeletionOutcome> {
+  async deleteUnlessJoined(key: Uint8Array, createRevision: number): Promise<WaiterOutcome> {
     const caller = this.#context.proposer.checkDeletion(this.#call, deleteIfCreatedAt(key, createRevision));
     return this.#member.waiterKeys.deleteUnlessJoined({ key, createRevision, caller });
   }

@@ -9,7 +9,7 @@ import type { UnaryCall } from "../../grpc/calls.ts";
 import { SortOrder, SortTarget, type KeyValue } from "../../wire/hot/types.ts";
 import { createRevisionIs } from "../contract/waiter-keys.ts";
 import type { AbandonedKeys } from "./abandoned-keys.ts";
-import { CallCancelledError, get, type LocalClient, pairsOf, put, rangeOf } from "./local-client.ts";
+import { CallCancelledError, get, pairsOf, put, rangeOf } from "./local-client.ts";
 import { Wait } from "./wait.ts";
 import type { Claim, Place } from "./waiter-claims.ts";
 
@@ -56,12 +56,12 @@ export async function acquire(
   keys: AbandonedKeys,
   acquisition: Acquisition,
 ): Promise<{ waiter: Waiter; revision: number | undefined }> {
-  const { client, prefix, lease, value, isRechecked } = acquisition;
+  const { client, prefix, lease, isRechecked } = acquisition;
   const key = Buffer.concat([prefix, Buffer.from(BigInt.asUintN(64, lease).toString(16))]);
   const place = { prefix, key, client, isRechecked };
   const claim = keys.claims.begin(place);
   try {
-    const waiter = await join(place, { lease, value }, (requestId) => keys.claims.joinSubmitted(requestId, place));
+    const waiter = await join(key, acquisition, (requestId) => keys.claims.joinSubmitted(requestId, place));
     // The client's retry may have joined by now. Only the clean-up after the call finds that out before it deletes the key.
     requireLive(acquisition);
     const revision = await waitOrLeave(keys, claim, waiter, acquisition);
@@ -81,8 +81,8 @@ function requireLive({ call, client }: Acquisition): void {
 
 /** Joins the end of the queue, or finds this lease's existing key. */
 async function join(
-  { client, prefix, key }: Place,
-  { lease, value }: { lease: bigint; value: Uint8Array },
+  key: Uint8Array,
+  { client, prefix, lease, value }: Acquisition,
   onSubmitted: (requestId: bigint) => void,
 ): Promise<Waiter> {
   const first = get(firstOf(prefix));
@@ -100,8 +100,9 @@ async function waitOrLeave(
   keys: AbandonedKeys,
   claim: Claim,
   waiter: Waiter,
-  { call, client, prefix, onJoined }: Acquisition,
+  acquisition: Acquisition,
 ): Promise<number | undefined> {
+  const { call, client, onJoined } = acquisition;
   const { key, createRevision } = waiter;
   let wait: Wait | undefined;
   try {
@@ -109,7 +110,7 @@ async function waitOrLeave(
       await onJoined?.(waiter, (requestId) => keys.claims.joinSubmitted(requestId, claim.place));
       if (waiter.isFirst) return waiter.revision;
       wait = new Wait(call, client.clock);
-      await waitForPredecessors(client, prefix, createRevision, wait).finally(() => wait?.close());
+      await waitForPredecessors(acquisition, createRevision, wait).finally(() => wait?.close());
       const read = await client.range(rangeOf(key));
       return read.kvs[0]?.createRevision === createRevision ? read.revision : undefined;
     });
@@ -122,12 +123,7 @@ async function waitOrLeave(
   }
 }
 
-async function waitForPredecessors(
-  client: LocalClient,
-  prefix: Uint8Array,
-  createRevision: number,
-  wait: Wait,
-): Promise<void> {
+async function waitForPredecessors({ client, prefix }: Acquisition, createRevision: number, wait: Wait): Promise<void> {
   for (;;) {
     if (wait.isOver) throw new CallCancelledError();
     const { kvs, revision } = await client.range(

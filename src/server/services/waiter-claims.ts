@@ -18,6 +18,8 @@ import type { LocalClient } from "./local-client.ts";
 const joinLostAfterMs = 60_000;
 /** How often a member checks that the keys of ended calls still exist. */
 const keyCheckIntervalMs = 10_000;
+/** Stands for the joins beyond the limit, and is never withdrawn. */
+const furtherJoins = -1n;
 
 /** The deletion of a key after the last call for it has failed. */
 export interface CleanUp {
@@ -64,8 +66,8 @@ export function isAbandoned({ cleanUp, running, toWithdraw }: Claim): boolean {
 }
 
 /** No client can have been told that it holds the lock with this key, so it may be deleted even if it is first. */
-export function isExclusive({ knowsAllJoins, retries }: CleanUp): boolean {
-  return knowsAllJoins && retries.size === 0;
+export function isExclusive({ cleanUp }: Claim): boolean {
+  return cleanUp.state === "due" && cleanUp.knowsAllJoins && cleanUp.retries.size === 0;
 }
 
 /** @returns undefined if the clean-up has ended, or the key was created again. */
@@ -196,9 +198,8 @@ export class WaiterClaims {
   /** A call that waits here keeps the key: the join may be the late proposal of a call that its client had given up before. */
   #joinedElsewhere(claim: Claim | undefined, requestId: bigint): void {
     if (claim === undefined || claim.cleanUp.state === "none") return;
-    const { retries, createRevision } = claim.cleanUp;
-    if (retries.add(requestId).size > withdrawnJoinsMax) this.endCleanUp(claim, createRevision);
-    else if (claim.waiting === 0) this.leaveToRetries(claim, claim.cleanUp);
+    claim.cleanUp.retries.add(claim.cleanUp.retries.size < withdrawnJoinsMax ? requestId : furtherJoins);
+    if (claim.waiting === 0) this.leaveToRetries(claim, claim.cleanUp);
   }
 
   /** Nothing else reports that a key was released or has expired. */

@@ -76,6 +76,22 @@ export function readTxnRequest(reader: WireReader, levelsLeft: number): TxnReque
   return request;
 }
 
+/** Reads a transaction as if it had only its first compare. */
+export function readFirstCompare(reader: WireReader): TxnRequest {
+  const request: TxnRequest = { compare: [], success: [], failure: [] };
+  while (reader.hasMore && request.compare.length === 0) {
+    const tag = reader.tag();
+    if (tag === 0x0a) {
+      const outer = reader.enter();
+      request.compare = [readCompare(reader)];
+      reader.leave(outer);
+    } else {
+      reader.skip(tag);
+    }
+  }
+  return request;
+}
+
 export function readRequestOp(reader: WireReader, levelsLeft: number): RequestOp {
   let op = none;
   while (reader.hasMore) {
