@@ -166,3 +166,8 @@ export class DiskError extends Error {
     this.path = path;
   }
 }
+
+/** Besides missing permissions, this is how Windows and its shares reject a rename over an open file, or of a directory with one. */
+export function isDenied(error: unknown): boolean {
+  return error instanceof DiskError && (error.code === "EACCES" || error.code === "EPERM");
+}

@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { failpointsOff } from "../../base/failpoints.ts";
 import { Backend } from "../../storage/backend/backend.ts";
 import { removeTemporaryCopies } from "../../storage/backend/defrag.ts";
+import { findMovedAside } from "../../storage/backend/moved-aside.ts";
 import { DataDirLock } from "../../server/bootstrap/data-dir-lock.ts";
 import { NodeClock } from "../../platform/node/clock.ts";
 import { NodeDisk } from "../../platform/node/disk.ts";
@@ -50,7 +51,8 @@ export async function openStoppedMember(
   const clock = new NodeClock();
   const snapDir = join(dataDir, "member", "snap");
   const path = join(snapDir, "db");
-  disk.stat(path);
+  // Taking the lock restores a database that an interrupted replacement has moved aside.
+  if (!disk.exists(path) && findMovedAside(disk, snapDir).database === undefined) disk.stat(path);
   const timer = clock.setTimer(() => {
     const next = hint === undefined ? "" : ` ${hint}`;
     terminal.error.write(`waiting for etcd to close and release its lock on "${path}".${next}\n`);

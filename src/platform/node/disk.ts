@@ -17,7 +17,6 @@ import { blocking, diskError, hasCode, ignoring, inPool } from "./disk-calls.ts"
 import { NodeFile } from "./disk-file.ts";
 import { isListedAsLocked } from "./flock.ts";
 import { InheritedOwners, unlessDenied } from "./inherited-owners.ts";
-import { renameOverOpenFile } from "./windows-rename.ts";
 
 const fchown = promisify(fs.fchown);
 const open = promisify(fs.open);
@@ -153,8 +152,7 @@ export class NodeDisk implements Disk {
   }
 
   renameAsync(from: string, to: string): Promise<void> {
-    const rename = process.platform === "win32" ? renameOverOpenFile : fs.promises.rename;
-    return inPool(from, () => rename(from, to));
+    return inPool(from, () => fs.promises.rename(from, to));
   }
 
   async copy(from: string, to: string): Promise<void> {

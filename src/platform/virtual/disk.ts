@@ -133,6 +133,7 @@ export class VirtualDisk implements Disk {
     const inode = this.#find(from);
     const source = this.drive.parent(from);
     const target = this.drive.parent(to);
+    this.drive.checkClosed("rename", inode.kind === "directory" ? from : to);
     this.drive.perform("rename", from, () => {
       if (source.directory === target.directory) {
         source.directory.change(new Map<string, Inode | undefined>([[source.name, undefined]]).set(target.name, inode));
@@ -169,6 +170,7 @@ export class VirtualDisk implements Disk {
     if (inode === undefined) throw failure("ENOENT", path);
     if (inode.kind === "directory" && options?.recursive !== true) throw failure("EISDIR", path);
     const { directory, name } = this.drive.parent(path);
+    this.drive.checkClosed("remove", path);
     this.drive.perform("remove", path, () => directory.change(new Map([[name, undefined]])));
   }
 
@@ -282,6 +284,7 @@ class VirtualFile implements DiskFile {
     this.#disk = disk;
     this.path = path;
     this.#inode = inode;
+    if (inode.kind === "file") inode.openFiles.add(this);
   }
 
   size(): number {
@@ -400,6 +403,7 @@ class VirtualFile implements DiskFile {
   close(): void {
     if (!this.#isOpen) return;
     this.#isOpen = false;
+    if (this.#inode.kind === "file") this.#inode.openFiles.delete(this);
     if (this.#inode.lock === this) this.#inode.lock = undefined;
   }
 

@@ -41,6 +41,7 @@ export class FileInode {
   lock: object | undefined;
   /** The number of hard links created. */
   links = 1;
+  readonly openFiles = new Set<object>();
 
   constructor(permissions: number) {
     this.permissions = permissions;
@@ -82,6 +83,7 @@ export class FileInode {
     this.current = this.durable;
     this.durable = this.current.clone();
     this.lock = undefined;
+    this.openFiles.clear();
   }
 
   #writeSectors(bytes: Uint8Array, position: number, random: SeededRandom): void {
@@ -171,6 +173,11 @@ export class VirtualDrive {
   generation = 0;
   /** Called before each operation. Throw a {@link DiskError} to make the operation fail. */
   fault: ((operation: Operation, path: string) => void) | undefined;
+  /**
+   * The operations that fail with `EACCES` if they affect an open file, as on Windows shares. `rename`: over such a file, or of a
+   * directory that has one.
+   */
+  deniedWhileOpen: readonly ("rename" | "remove")[] = [];
   readonly root = new DirectoryInode(0o755);
   readonly #random: SeededRandom;
   #crashAt = Infinity;
@@ -221,6 +228,12 @@ export class VirtualDrive {
     throw new CrashedError(`power failed at operation ${this.operationCount}, ${operation} ${path}`);
   }
 
+  /** @throws {DiskError} `EACCES` according to {@link deniedWhileOpen}. */
+  checkClosed(operation: "rename" | "remove", path: string): void {
+    if (this.deniedWhileOpen.includes(operation) && hasOpenFile(this.find(path)))
+      throw new DiskError("EACCES", path, `${operation} ${path}: permission denied`);
+  }
+
   /** Bytes in use, in whole pages. */
   get allocated(): number {
     return allocatedBelow(this.root);
@@ -266,8 +279,15 @@ function unlock(directory: DirectoryInode): void {
   directory.lock = undefined;
   for (const inode of directory.current.values()) {
     if (inode.kind === "directory") unlock(inode);
-    else inode.lock = undefined;
+    else {
+      inode.lock = undefined;
+      inode.openFiles.clear();
+    }
   }
+}
+
+function hasOpenFile(inode: Inode | undefined): boolean {
+  return inode?.kind === "file" ? inode.openFiles.size > 0 : [...(inode?.current.values() ?? [])].some(hasOpenFile);
 }
 
 /** A file with several names counts once. */

@@ -5,14 +5,16 @@
  * flock(2) on the database file, so that lock is held too, and moves to each file that replaces the database.
  * See docs/decisions/0004-file-lock.md.
  */
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { formatDuration } from "../../base/duration.ts";
 import type { Clock, Timer } from "../../platform/clock.ts";
 import { type DirectoryLock, type Disk, DiskError, type DiskFile } from "../../platform/disk.ts";
 import { type FileLocation, locateFile, locateFileInUse } from "../../platform/file-location.ts";
 import type { Logger } from "../../platform/logger.ts";
 import { sleep } from "../../platform/sleep.ts";
+import { tryRemove, tryRemoveAsync } from "../../platform/try-remove.ts";
 import type { DatabaseLock } from "../../storage/backend/database-lock.ts";
+import { findMovedAside, renameOverDatabase } from "../../storage/backend/moved-aside.ts";
 import { invalidateMetaPages } from "../../storage/bbolt/meta-pages.ts";
 import { listSegments, walExists } from "../../storage/wal/segment.ts";
 
@@ -49,7 +51,12 @@ export class DataDirLock implements DatabaseLock {
   readonly #directory: DirectoryLock;
   #stopInheriting: (() => void) | undefined;
   #database: DiskFile | undefined;
-  #isReplacing = false;
+  /** Counts the starts and the ends of replacements, so it is odd during one. */
+  #replacementSteps = 0;
+  /** The paths of replaced databases that are still to be deleted. Some volumes cannot delete an open file. */
+  readonly #movedAside = new Set<string>();
+  /** Becomes one of {@link #movedAside} when the replacement is durable. */
+  #lastMovedAside: string | undefined;
   /** Replaced database files that have been unlinked. */
   readonly #unlinked: DiskFile[] = [];
   /** Former databases that must stay intact. They stay locked instead. */
@@ -92,7 +99,7 @@ export class DataDirLock implements DatabaseLock {
   }
 
   /**
-   * Waits for the other process to exit.
+   * Waits for the other process to exit. If that process was interrupted while it replaced the database, restores the old one.
    *
    * @param timeoutMs - 0 waits indefinitely, as upstream does.
    * @throws {DataDirLockedError} after the timeout.
@@ -109,6 +116,12 @@ export class DataDirLock implements DatabaseLock {
       const lock = await DataDirLock.tryAcquire(disk, target);
       if (lock !== undefined) {
         lock.#clock = clock;
+        try {
+          if (target.isReadOnly !== true) await lock.#settleReplacement(log);
+        } catch (error) {
+          lock.release();
+          throw error;
+        }
         return lock;
       }
       const tookMs = clock.monotonic() - startedMs;
@@ -142,13 +155,13 @@ export class DataDirLock implements DatabaseLock {
   async replace(from: string): Promise<void> {
     const previous = this.#database;
     const next = await this.#disk.openAsync(from, "write");
-    this.#isReplacing = true;
+    this.#replacementSteps++;
     try {
       if (!(await next.tryLock())) throw new DataDirLockedError(from);
       if (previous !== undefined) await next.copyOwnerAndMode(previous, from);
       await this.#checkLocation();
       const losesLastName = (await previous?.linkStatus(this.#path)) === "only";
-      await this.#disk.renameAsync(from, this.#path);
+      this.#lastMovedAside = await renameOverDatabase(this.#disk, from, this.#path, this.#replacementSteps);
       if (previous !== undefined && losesLastName) this.#unlinked.push(previous);
       else if (previous !== undefined) this.#retain(previous);
       this.#database = next;
@@ -156,7 +169,7 @@ export class DataDirLock implements DatabaseLock {
       await next.closeAsync();
       throw error;
     } finally {
-      this.#isReplacing = false;
+      this.#replacementSteps++;
     }
   }
 
@@ -164,7 +177,8 @@ export class DataDirLock implements DatabaseLock {
   async locateDatabase(): Promise<FileLocation> {
     const file = this.#database;
     if (file === undefined) return "unknown";
-    const isCurrent = (): boolean => file === this.#database && !this.#isReplacing;
+    const steps = this.#replacementSteps;
+    const isCurrent = (): boolean => file === this.#database && steps === this.#replacementSteps && steps % 2 === 0;
     return locateFileInUse(this.#disk, { file, path: this.#path, sample: META_PAGES }, isCurrent);
   }
 
@@ -174,6 +188,18 @@ export class DataDirLock implements DatabaseLock {
    */
   async releaseReplaced(): Promise<void> {
     for (const file of this.#unlinked.splice(0)) await this.#discard(file);
+    if (this.#lastMovedAside !== undefined) this.#movedAside.add(this.#lastMovedAside);
+    this.#lastMovedAside = undefined;
+    await this.#removeMovedAside();
+    this.#scheduleSweep();
+  }
+
+  /** Keeps only the lock on the directory. Some volumes cannot rename `member` while a file in it is open. */
+  unlockDatabase(): void {
+    const files = [...this.#unlinked.splice(0), ...this.#retained, this.#database];
+    this.#retained.clear();
+    this.#database = undefined;
+    for (const file of files) file?.close();
   }
 
   /** Idempotent. */
@@ -181,14 +207,33 @@ export class DataDirLock implements DatabaseLock {
     this.#stopInheriting?.();
     this.#sweeper?.cancel();
     this.#clock = undefined;
-    const files = [...this.#unlinked.splice(0), ...this.#retained, this.#database];
-    this.#retained.clear();
-    this.#database = undefined;
     try {
-      for (const file of files) file?.close();
+      this.unlockDatabase();
+      for (const path of this.#movedAside) tryRemove(this.#disk, path);
     } finally {
+      this.#movedAside.clear();
       this.#directory.release();
     }
+  }
+
+  async #settleReplacement(log: Logger): Promise<void> {
+    const disk = this.#disk;
+    const snapDir = dirname(this.#path);
+    const { database } = findMovedAside(disk, snapDir);
+    if (database !== undefined) {
+      log.warn("a replacement of the database was interrupted; restoring the previous file", { path: database });
+      await this.replace(database);
+    }
+    const { obsolete } = findMovedAside(disk, snapDir);
+    if (database === undefined && obsolete.length === 0) return;
+    // A process that was killed may not have made its renames durable.
+    await disk.syncDirectory(snapDir);
+    await this.releaseReplaced();
+    for (const path of obsolete) tryRemove(disk, path, log);
+  }
+
+  async #removeMovedAside(): Promise<void> {
+    for (const path of this.#movedAside) if (await tryRemoveAsync(this.#disk, path)) this.#movedAside.delete(path);
   }
 
   /** Another file at the path may be a restored database. A deleted database may be recreated, as in etcd. */
@@ -213,6 +258,11 @@ export class DataDirLock implements DatabaseLock {
 
   #retain(file: DiskFile): void {
     this.#retained.add(file);
+    this.#scheduleSweep();
+  }
+
+  #scheduleSweep(): void {
+    if (this.#retained.size + this.#movedAside.size === 0) return;
     this.#sweeper ??= this.#clock?.setTimer(() => void this.#sweep(), SWEEP_MS);
   }
 
@@ -221,7 +271,9 @@ export class DataDirLock implements DatabaseLock {
       const status = await file.linkStatus(this.#path).catch(() => undefined);
       if (status === "deleted") await this.#discard(file);
     }
-    this.#sweeper = this.#retained.size > 0 ? this.#clock?.setTimer(() => void this.#sweep(), SWEEP_MS) : undefined;
+    await this.#removeMovedAside();
+    this.#sweeper = undefined;
+    this.#scheduleSweep();
   }
 
   async #isDatabase(file: DiskFile): Promise<boolean> {
