@@ -5,7 +5,7 @@
 import { basename, dirname, join, resolve, sep } from "node:path";
 import { assert } from "../base/assert.ts";
 import type { Clock } from "../platform/clock.ts";
-import { type Disk, DiskError } from "../platform/disk.ts";
+import { type Disk, DiskError, isDenied } from "../platform/disk.ts";
 import { syncDirectoryEntries } from "../server/bootstrap/data-dir.ts";
 import { hasWal } from "../server/bootstrap/stored-identity.ts";
 import { markers } from "../storage/member/file-kinds.ts";
@@ -47,7 +47,7 @@ function timeOf(path: string): number {
  * the caller finds either the marker, and calls this again, or an empty member.
  *
  * A symbolic link, a mount point and a dedicated WAL directory stay in place, so that the new files are on the same
- * volumes. Their files move to a subdirectory.
+ * volumes. Their files move to a subdirectory. So do the files on a volume that cannot rename `member` while the locked database is open.
  *
  * @returns the new paths.
  */
@@ -92,11 +92,23 @@ export function quarantineMember(
 
   const files = new MemberFiles(disk, memberDir);
   files.set(markers.removed, files.list(markers.removed).at(0) ?? 0);
-  if (isDedicated || keepsMemberDir) moveFiles(walDir, "wal", ".wal");
-  if (keepsMemberDir) moveFiles(snapDir, "snap");
-  assert(files.has(markers.removed), "the marker must remain until the last step of a quarantine");
-  if (keepsMemberDir) moveFiles(memberDir, "member");
-  else disk.rename(memberDir, newTarget(dataDir, "member"));
+  const renameMemberDir = (): boolean => {
+    try {
+      disk.rename(memberDir, newTarget(dataDir, "member"));
+      return true;
+    } catch (error) {
+      if (!isDenied(error)) throw error;
+      targets.shift();
+      return false;
+    }
+  };
+  if (isDedicated) moveFiles(walDir, "wal", ".wal");
+  if (keepsMemberDir || !renameMemberDir()) {
+    if (!isDedicated) moveFiles(walDir, "wal", ".wal");
+    moveFiles(snapDir, "snap");
+    assert(files.has(markers.removed), "the marker must remain until the last step of a quarantine");
+    moveFiles(memberDir, "member");
+  }
   disk.syncDirectorySync(dataDir);
   assert(!hasWal(disk, dataDir, walDir) && !disk.exists(join(snapDir, "db")), "a quarantine must leave no data");
   if (isDedicated && realWalDir !== undefined)
@@ -124,7 +136,7 @@ export function linkFiles(disk: Disk, from: string, to: string, ending: string):
     try {
       if (!disk.exists(join(to, name))) disk.link(join(from, name), join(to, name));
     } catch (error) {
-      if (!(error instanceof DiskError) || !["EPERM", "ENOTSUP"].includes(error.code)) throw error;
+      if (!(error instanceof DiskError) || !["EPERM", "ENOTSUP", "ENOSYS"].includes(error.code)) throw error;
       // The file system has no hard links.
       disk.rename(join(from, name), join(to, name));
     }

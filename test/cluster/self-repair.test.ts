@@ -106,6 +106,20 @@ test("with --quorate-repair, a member with a corrupt WAL leaves the cluster and 
   await expectEqualData("m1", "m2", "m3");
 });
 
+test.each(["database", "WAL"])("a corrupt %s is repaired on a Windows share", async (file) => {
+  fleet = await VirtualFleet.bootstrap(3, ["--quorate-repair", "--snapshot-count=10"]);
+  await write(20);
+  fleet.kill("m2");
+  fleet.machine("m2").drive.deniedWhileOpen = ["rename"];
+  if (file === "WAL") overwrite("m2", walSegmentOf("m2"), 700, 64);
+  else overwrite("m2", database, 0, 8192);
+  await fleet.run(fleet.restart("m2"));
+  expect(fleet.machine("m2").hasLogged("set-aside")).toBe(true);
+  await fleet.advance(15_000);
+  expect(fleet.machine("m2").running!.member.membership.voters()).toHaveLength(3);
+  await expectEqualData("m1", "m2", "m3");
+});
+
 test.each(["/logs/wal/", "/logs/./wal"])("a corrupt WAL is also repaired with --wal-dir=%s", async (walDir) => {
   fleet = await VirtualFleet.bootstrap(3, ["--quorate-repair", `--wal-dir=${walDir}`]);
   await write(20);

@@ -169,6 +169,16 @@ async function expectRecovered(host: RecoveryHost, directories: readonly string[
   for (const member of members) cluster.crash(member);
 }
 
+test("on a Windows share, a database that a defragmentation has moved aside is found, and member/ is replaced", async () => {
+  const host = new RecoveryHost({ m0: lostCluster.last[0], m1: lostCluster.last[1] });
+  host.drive.deniedWhileOpen = ["rename"];
+  host.platform.disk.rename("/m1/member/snap/db", "/m1/member/snap/db.replaced-1");
+  const { source, release } = await readDataDir(host.platform.disk, "/m1");
+  release();
+  expect(source).toMatchObject({ damage: [], databases: [{ path: "/m1/member/snap/db.replaced-1" }] });
+  await expectRecovered(host, (await host.recover({ from: ["/m0", "/m1"] })).directories);
+});
+
 test("one disk of three is enough, and every member gets a new data directory", async () => {
   const host = new RecoveryHost({ m1: lostCluster.last[1] });
   const { prepared, directories } = await host.recover({ from: ["/m1"] });
@@ -176,7 +186,8 @@ test("one disk of three is enough, and every member gets a new data directory", 
   const { newClusterId, oldClusterId } = prepared.work!.plan;
   expect(host.platform.disk.list("/m1")).toEqual(["member", `member.before-${newClusterId}`, "recovered"]);
   expect(newClusterId).not.toBe(oldClusterId);
-  await expectRecovered(host, directories);
+  // In the order of their machines: a member at another member's address cannot be reached.
+  await expectRecovered(host, [directories[1], directories[0], directories[2]]);
 });
 
 test("of disks from different times the newest is used, and the entries that the others lack are reported", async () => {

@@ -5,7 +5,7 @@
 import { basename, join } from "node:path";
 import { writeOrigin } from "../../backup/repository/origin.ts";
 import { assert } from "../../base/assert.ts";
-import { type Disk, DiskError } from "../../platform/disk.ts";
+import { type Disk, DiskError, isDenied } from "../../platform/disk.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { clearCheckpoints } from "../../lease/lease-rows.ts";
 import { tryRemove } from "../../platform/try-remove.ts";
@@ -53,6 +53,8 @@ export interface CreationContext {
   readonly strategy: CopyStrategy;
   /** Absent on a virtual disk. */
   readonly adopt?: Adopt | undefined;
+  /** Closes the old databases, if the caller has locked them. */
+  readonly unlockDatabases?: () => void;
   readonly onProgress: (step: string) => void;
 }
 
@@ -165,7 +167,7 @@ function makeDirectoryDurably(disk: Disk, directory: string): void {
 
 /** Renames the staged directories into place. Idempotent. */
 async function installMembers(
-  { platform, adopt }: Pick<CreationContext, "platform" | "adopt">,
+  { platform, adopt, unlockDatabases }: Pick<CreationContext, "platform" | "adopt" | "unlockDatabases">,
   plan: Plan,
 ): Promise<void> {
   const { disk } = platform;
@@ -174,11 +176,18 @@ async function installMembers(
     const path = join(dataDir, "member");
     if (walDir !== undefined) {
       await installWal(disk, walDir, previousWalName(plan));
-      const previous = join(walDir, previousWalName(plan));
-      if (disk.exists(previous)) adopt?.(previous, path);
+      const previousWal = join(walDir, previousWalName(plan));
+      if (disk.exists(previousWal)) adopt?.(previousWal, path);
     }
     if (!disk.exists(staged)) continue;
-    if (disk.exists(path)) disk.rename(path, join(dataDir, previousMemberName(plan)));
+    const previous = join(dataDir, previousMemberName(plan));
+    try {
+      if (disk.exists(path)) disk.rename(path, previous);
+    } catch (error) {
+      if (!isDenied(error)) throw error;
+      unlockDatabases?.();
+      disk.rename(path, previous);
+    }
     disk.rename(staged, path);
     await disk.syncDirectory(dataDir);
   }

@@ -7,7 +7,7 @@ import { parseId } from "../../membership/member.ts";
 import { type Disk, DiskError } from "../../platform/disk.ts";
 import { walExists } from "../../storage/wal/segment.ts";
 import { isDiskDescriptor, parseDiskDescriptor } from "./disk-descriptor.ts";
-import { type LockedSource, memberPaths, readDataDir, readSnapshot } from "./read-source.ts";
+import { type LockedSource, noLock, memberPaths, readDataDir, readSnapshot } from "./read-source.ts";
 import type { RemoteLocation, Source } from "./source.ts";
 
 export interface Sources {
@@ -42,11 +42,11 @@ export async function openSources(
   try {
     for (const [at, name] of from.entries()) {
       const copy = fetched?.get(name);
-      const { source, release } =
+      const { source, ...lock } =
         copy === undefined
           ? await openSource(disk, name, walDirs[at] || undefined)
           : await openSource(disk, copy.path, copy.walDir);
-      locked.push({ source: copy === undefined ? source : withOriginalPaths(source, copy), release });
+      locked.push({ source: copy === undefined ? source : withOriginalPaths(source, copy), ...lock });
     }
     return locked;
   } catch (error) {
@@ -98,7 +98,7 @@ export function walDirsOf(
 }
 
 async function openSource(disk: Disk, name: string, walDir: string | undefined): Promise<LockedSource> {
-  if (isDiskDescriptor(name)) return { source: parseDiskDescriptor(name), release: () => undefined };
+  if (isDiskDescriptor(name)) return { source: parseDiskDescriptor(name), ...noLock };
   if (!disk.stat(name).isDirectory) return readSnapshot(disk, name, undefined);
   if (disk.exists(join(name, "member"))) return readDataDir(disk, name, walDir);
   const newest = newestBackup(disk, name);
@@ -163,6 +163,6 @@ function emptySource(disk: Disk, name: string): LockedSource {
       damage: [problem],
       writtenMs: 0,
     },
-    release: () => undefined,
+    ...noLock,
   };
 }

@@ -33,6 +33,7 @@ export interface Prepared {
   /** Undefined if no recovery is possible; {@link refusal} gives the reason. */
   readonly work: Work | undefined;
   readonly refusal: string | undefined;
+  readonly unlockDatabases: () => void;
   readonly release: () => void;
 }
 
@@ -59,13 +60,16 @@ export async function prepare(platform: Platform, options: RecoveryOptions): Pro
   const release = (): void => {
     for (const source of locked) source.release();
   };
+  const unlockDatabases = (): void => {
+    for (const source of locked) source.unlockDatabase();
+  };
   try {
     const disks = locked
       .map(({ source }) => source)
       .filter(isOwnDisk)
       .map(({ name }) => name);
     removeLeftovers(platform, disks, options.to ?? "");
-    return { ...(await assess(platform, options, locked)), release };
+    return { ...(await assess(platform, options, locked)), unlockDatabases, release };
   } catch (error) {
     release();
     throw error;
@@ -81,7 +85,7 @@ async function assess(
   platform: Platform,
   options: RecoveryOptions,
   locked: readonly LockedSource[],
-): Promise<Omit<Prepared, "release">> {
+): Promise<Omit<Prepared, "unlockDatabases" | "release">> {
   const { disk, clock } = platform;
   const { from, use = "", tls = {} } = options;
   const given = locked.map(({ source }) => source);
@@ -175,7 +179,8 @@ export async function executeRecovery(
 ): Promise<void> {
   const { plan, state, entries } = work;
   try {
-    await createMembers({ ...context, strategy: work.strategy }, plan, { database: state.database?.path, entries });
+    const creation = { ...context, strategy: work.strategy, unlockDatabases: prepared.unlockDatabases };
+    await createMembers(creation, plan, { database: state.database?.path, entries });
   } finally {
     prepared.release();
   }

@@ -9,6 +9,7 @@ import { parseId, parseMember } from "../../membership/member.ts";
 import { type Disk, DiskError } from "../../platform/disk.ts";
 import { buckets } from "../../storage/backend/bucket.ts";
 import { decodeRowKey } from "../../storage/backend/row-key.ts";
+import { findMovedAside } from "../../storage/backend/moved-aside.ts";
 import { readConsistentIndex, readTerm } from "../../storage/backend/schema.ts";
 import { checkDatabase } from "../../storage/bbolt/check.ts";
 import { DataDirLock } from "../../server/bootstrap/data-dir-lock.ts";
@@ -43,9 +44,16 @@ export function dedicatedWalOf({ name, walDir }: Source): string | undefined {
 }
 
 /** The lock ends with `release` or with the process. */
-export interface LockedSource {
-  readonly source: Source;
+export interface SourceLock {
+  /** Closes the database. The directories stay locked. */
+  readonly unlockDatabase: () => void;
   readonly release: () => void;
+}
+
+export const noLock: SourceLock = { unlockDatabase: () => undefined, release: () => undefined };
+
+export interface LockedSource extends SourceLock {
+  readonly source: Source;
 }
 
 /** Another process has locked these files. */
@@ -63,7 +71,7 @@ export async function readDataDir(disk: Disk, dataDir: string, dedicated?: strin
   if (!disk.exists(join(dataDir, "member"))) {
     throw new DiskError("ENOENT", dataDir, `${dataDir} is not a member's data directory: there is no member/ in it`);
   }
-  const release = await lockSource(disk, dataDir, dedicated);
+  const lock = await lockSource(disk, dataDir, dedicated);
   try {
     const damage: string[] = [];
     const databaseDamage: string[] = [];
@@ -84,9 +92,9 @@ export async function readDataDir(disk: Disk, dataDir: string, dedicated?: strin
       damage,
       writtenMs: Math.max(newestWrite(disk, snapDir), newestWrite(disk, walDir)),
     };
-    return { source, release };
+    return { source, ...lock };
   } catch (error) {
-    release();
+    lock.release();
     throw error;
   }
 }
@@ -109,22 +117,25 @@ export function readSnapshot(disk: Disk, path: string, clusterId: bigint | undef
     damage,
     writtenMs: disk.stat(path).modifiedMs,
   };
-  return { source, release: () => undefined };
+  return { source, ...noLock };
 }
 
-/** @returns a function that releases the locks. @throws {InUseError} */
-export async function lockSource(disk: Disk, dataDir: string, walDir: string | undefined): Promise<() => void> {
+/** @throws {InUseError} */
+export async function lockSource(disk: Disk, dataDir: string, walDir: string | undefined): Promise<SourceLock> {
   const inUse = new InUseError(`${dataDir} is in use: stop the member that runs on it, or wait for the other recovery`);
   const lock = await DataDirLock.tryAcquire(disk, { dataDir, walDir, isReadOnly: true });
   if (lock === undefined) throw inUse;
-  if (walDir === undefined || resolve(walDir) === resolve(dataDir) || !disk.exists(walDir)) return () => lock.release();
+  const unlockDatabase = (): void => lock.unlockDatabase();
+  if (walDir === undefined || resolve(walDir) === resolve(dataDir) || !disk.exists(walDir))
+    return { unlockDatabase, release: () => lock.release() };
   try {
     const walLock = await disk.tryLockDirectory(walDir, { isReadOnly: true });
     if (walLock === undefined) throw inUse;
-    return () => {
+    const release = (): void => {
       walLock.release();
       lock.release();
     };
+    return { unlockDatabase, release };
   } catch (error) {
     lock.release();
     throw error;
@@ -159,9 +170,10 @@ function readWal(disk: Disk, walDir: string, damage: string[], applied: WalPosit
 /** Reads the database, and newer snapshot databases received from a leader. */
 function readDatabases(disk: Disk, snapDir: string, damage: string[]): DatabaseInfo[] {
   const names = disk.exists(snapDir) ? disk.list(snapDir) : [];
-  if (!names.includes("db")) damage.push(`${join(snapDir, "db")}: there is no database`);
+  const database = findMovedAside(disk, snapDir).database ?? join(snapDir, "db");
+  if (!disk.exists(database)) damage.push(`${database}: there is no database`);
   return names
-    .filter((name) => name === "db" || parseSnapshotDatabaseName(name) !== undefined)
+    .filter((name) => name === basename(database) || parseSnapshotDatabaseName(name) !== undefined)
     .map((name) => readDatabase(disk, join(snapDir, name), damage))
     .filter((facts) => facts !== undefined)
     .sort((a, b) => b.position.index - a.position.index);

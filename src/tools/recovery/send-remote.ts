@@ -38,7 +38,8 @@ const script = [
   // The files belong to root now, and the member usually runs as another user.
   'if [ "$(id -u)" = 0 ]; then for like in member "$2" .; do [ ! -e "$like" ] || break; done',
   `if [ -n "$new" ]; then chown "${ownerOf("member.restoring")}" .; else chown -R "${ownerOf("$like")}" member.restoring; fi || exit 3; fi`,
-  'if [ -e member ]; then mv member "$2"; else mkdir -p -m 700 "$2"; fi || exit 3',
+  // A Windows share cannot rename the directory while the database is open for its lock.
+  'if [ -e member ]; then mv member "$2" 2>/dev/null || { exec 9<&-; mv member "$2"; }; else mkdir -p -m 700 "$2"; fi || exit 3',
   // The old WAL would restore the old member's identity.
   'if [ -n "$3" ]; then if [ ! -e "$3/$4" ]; then newWal=; [ -d "$3" ] || newWal=$3; mkdir -p -- "$3/$4.tmp" || exit 3',
   `[ "$(id -u)" != 0 ] || chown -- "${ownerOf("member.restoring")}" "$3/$4.tmp" \${newWal:+"$newWal"} || exit 3`,

@@ -35,7 +35,7 @@ import { parseRemotePath } from "../../../tools/recovery/remote-path.ts";
 import { findingsToJson, planToJson } from "./report-json.ts";
 import { sendCommand } from "./send-command.ts";
 import { readTlsFlags } from "./tls-flags.ts";
-import { lockSource } from "../../../tools/recovery/read-source.ts";
+import { lockSource, type SourceLock } from "../../../tools/recovery/read-source.ts";
 import { Workspace } from "../../../tools/recovery/workspace.ts";
 import { clusterFlagNames } from "../../../embed/settings/cluster-flags.ts";
 
@@ -236,15 +236,18 @@ async function resumeInterrupted(
   const below = disk.exists(root) ? disk.list(root).map((name) => join(root, name)) : [];
   const plan = unfinishedPlan(disk, [...from.filter((name) => !isDiskDescriptor(name)), ...below]);
   if (plan === undefined) return false;
-  const releases: (() => void)[] = [];
+  const locks: SourceLock[] = [];
   try {
     // A member may have been started on its old data since the interruption.
     for (const { dataDir, walDir } of plan.members) {
-      if (disk.exists(dataDir)) releases.push(await lockSource(disk, dataDir, walDir));
+      if (disk.exists(dataDir)) locks.push(await lockSource(disk, dataDir, walDir));
     }
-    if (!(await resumeRecovery({ platform, adopt: adopterFor(disk, { from }) }, plan))) return false;
+    const unlockDatabases = (): void => {
+      for (const lock of locks) lock.unlockDatabase();
+    };
+    if (!(await resumeRecovery({ platform, adopt: adopterFor(disk, { from }), unlockDatabases }, plan))) return false;
   } finally {
-    for (const release of releases) release();
+    for (const lock of locks) lock.release();
   }
   const text = `An interrupted recovery was found and has been completed.\n\n${describeNext(plan, tlsFlags)}${tlsWarnings.join("")}`;
   terminal.output.write(isJson ? `${JSON.stringify(planToJson(plan, { isMade: true, tlsFlags }))}\n` : text);
