@@ -109,6 +109,8 @@ export type ReadUrgency = "needed" | "ahead";
 export interface DiskFile {
   readonly path: string;
   size(): number;
+  /** fstat(2). */
+  statAsync(): Promise<FileStatus>;
   /** Reads up to `target.length` bytes at `position`; returns the count, short only at the end of the file. */
   readSync(target: Uint8Array, position: number): number;
   /** As {@link readSync}. Reads run in parallel, and hung ones delay no other kind of call. */
@@ -137,6 +139,11 @@ export interface DiskFile {
   linkStatus(path: string, comparesDevice?: boolean): Promise<LinkStatus>;
   /** Durably copies the owner and mode, as far as permitted. Does nothing unless `path` is this file's only name. */
   copyOwnerAndMode(model: DiskFile, path: string): Promise<void>;
+  /**
+   * Sends later calls to the descriptor of `other`, which is the same file on another mount and counts as closed afterwards. The
+   * previous descriptor stays open until {@link close}, for the reads in flight.
+   */
+  takeOver(other: DiskFile): void;
   close(): void;
   /** Closing can block: it frees the blocks of a deleted file, and flushes on NFS. Logs an error instead of rejecting. */
   closeAsync(): Promise<void>;

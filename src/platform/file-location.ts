@@ -2,8 +2,8 @@
 import { equalBytes } from "../base/bytes.ts";
 import { type Disk, DiskError, type DiskFile } from "./disk.ts";
 
-/** Whether a path still leads to an open file. */
-export type FileLocation = "inPlace" | "displaced" | "unknown";
+/** Whether a path still leads to an open file. `remounted`: it leads to another device, so to this file on a new mount or to a copy. */
+export type FileLocation = "inPlace" | "displaced" | "remounted" | "unknown";
 
 interface ByteRange {
   readonly start: number;
@@ -14,6 +14,11 @@ export class DisplacedFileError extends DiskError {
   constructor(path: string) {
     super("ESTALE", path, `${path} was moved, deleted or replaced while the member was running`);
   }
+}
+
+/** Whether a restart may open another file. */
+export function hasLeftPath(location: FileLocation): boolean {
+  return location === "displaced" || location === "remounted";
 }
 
 /** Whether a write failed because its file or directory is no longer at its path. */
@@ -34,6 +39,7 @@ export async function locateFile(disk: Disk, file: DiskFile, path: string, sampl
   if (status === "deleted" || (await disk.statAsync(path)) === undefined) return "displaced";
   const named = await disk.openAsync(path, "read");
   try {
+    if ((await named.statAsync()).device !== (await file.statAsync()).device) return "remounted";
     const own = await readRange(file, sample);
     if (equalBytes(own, await readRange(named, sample))) return "unknown";
     return equalBytes(own, await readRange(file, sample)) ? "displaced" : "unknown";
@@ -61,7 +67,7 @@ export async function locateFileInUse(
   }
 }
 
-async function readRange(file: DiskFile, { start, end }: ByteRange): Promise<Uint8Array> {
+export async function readRange(file: DiskFile, { start, end }: ByteRange): Promise<Uint8Array> {
   const bytes = new Uint8Array(end - start);
   return bytes.subarray(0, await file.read(bytes, start));
 }

@@ -154,6 +154,7 @@ test("if all members lose their files, none exits, and doctor advises a snapshot
     ...Array<string>(3).fill("data-directory critical"),
     "quorum critical",
   ]);
+  expect(findings[0].advice).toContain("needs a restart");
   expect(findings[0].steps[0].commands[0]).toContain("etcdctl snapshot save");
   expect(findings.flatMap(({ steps }) => steps).filter(({ risk }) => risk !== "none" && risk !== "low")).toEqual([]);
 });
@@ -184,6 +185,7 @@ test("a copy of its files does not resume a member, which would write to the ori
   copyContents(disk.drive.find("/away") as DirectoryInode, disk.drive.find("/etcd") as DirectoryInode);
   await fleet.advance(10_000);
   expect(fleet.machine(name).hasLogged("are back")).toBe(false);
+  expect(fleet.machine(name).hasLogged("a restart is needed")).toBe(true);
 });
 
 test("defragmentation recreates a deleted database, and the member resumes", async () => {
@@ -218,6 +220,9 @@ test.each(
   while (drive.fault !== undefined) await fleet.run(write(name, value)).catch(() => undefined);
   await fleet.advance(35_000);
   expect(memberOf(name).dataDir.problem).toBe("displaced");
+  expect(fleet.machine(name).hasLogged("a restart is needed")).toBe(
+    fleet.machine(name).hasLogged("failed to write the WAL"),
+  );
   await expectCompleteSnapshot(name);
   await fleet.run(running!.stop());
   expect(fleet.machine(name).failure).toBeUndefined();

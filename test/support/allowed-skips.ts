@@ -60,6 +60,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
       "test/process/full-disk.long.test.ts",
       "test/process/gateway.long.test.ts",
       "test/process/recover-remote.long.test.ts",
+      "test/process/remount.long.test.ts",
       "test/process/system-call-filter.test.ts",
       "test/scheduled-backup.long.test.ts",
       "test/systemd-paths.test.ts",
@@ -116,6 +117,11 @@ export const allowedSkips: readonly AllowedSkip[] = [
     "test/password-prompt.test.ts",
     "test/tools.test.ts",
   ]),
+  {
+    reason: "FUSE or bindfs is not available",
+    applies: () => !existsSync("/dev/fuse") || fails("bindfs", "--version"),
+    files: ["test/process/remount.long.test.ts"],
+  },
   without("perl", "--version", ["src/platform/node/listener.integration.test.ts"]),
   without("git", "--version", ["test/ci/run.test.ts"]),
   {

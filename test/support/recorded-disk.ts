@@ -242,6 +242,14 @@ export class RecordedFile implements DiskFile {
     return Promise.resolve("only");
   }
 
+  statAsync(): never {
+    throw new Error("not recorded");
+  }
+
+  takeOver(): never {
+    throw new Error("not recorded");
+  }
+
   copyOwnerAndMode(): Promise<void> {
     return Promise.resolve();
   }

@@ -11,12 +11,16 @@ import * as fs from "node:fs";
 import { type } from "node:os";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
+import { promisify } from "node:util";
 import { messageOf } from "../../base/errors.ts";
 import { type DirectoryLock, type DirectoryLockOptions, DiskError, isLockSocket } from "../disk.ts";
 import type { Logger } from "../logger.ts";
-import { blocking, diskError } from "./disk-calls.ts";
+import { diskError, inPool } from "./disk-calls.ts";
 import { tryFlock } from "./flock.ts";
 import { bindKernelName, SocketFiles } from "./lock-sockets.ts";
+
+const fstat = promisify(fs.fstat);
+const open = promisify(fs.open);
 
 /** Time for a holder that uses flock to respond to a new socket file with its own. */
 const RESPONSE_MS = 1_000;
@@ -32,9 +36,9 @@ export async function tryLockDirectory(
   log: Logger,
   system = type(),
 ): Promise<DirectoryLock | undefined> {
-  const lock = new NodeDirectoryLock(path, log);
+  const lock = new NodeDirectoryLock(path, await inPool(path, () => open(path, "r")), log);
   try {
-    if ((await lock.acquire(system, options)) && lock.isCurrent()) return lock;
+    if ((await lock.acquire(system, options)) && (await lock.isCurrent())) return lock;
   } catch (error) {
     lock.release();
     throw diskError(path, error);
@@ -52,10 +56,10 @@ class NodeDirectoryLock implements DirectoryLock {
   readonly #resources: { close(): unknown }[] = [];
   #isReleased = false;
 
-  constructor(path: string, log: Logger) {
+  constructor(path: string, descriptor: number, log: Logger) {
     this.#path = path;
     this.#log = log;
-    this.#descriptor = blocking(path, () => fs.openSync(path, "r"));
+    this.#descriptor = descriptor;
     this.#sockets = new SocketFiles(path, this.#descriptor);
   }
 
@@ -67,9 +71,10 @@ class NodeDirectoryLock implements DirectoryLock {
   }
 
   /** False when the directory was replaced while it was being locked. */
-  isCurrent(): boolean {
+  async isCurrent(): Promise<boolean> {
     // The device numbers are not compared, because stat and fstat can report different ones on Windows.
-    return fs.statSync(this.#path, { bigint: true }).ino === fs.fstatSync(this.#descriptor, { bigint: true }).ino;
+    const named = await fs.promises.stat(this.#path, { bigint: true });
+    return named.ino === (await fstat(this.#descriptor, { bigint: true })).ino;
   }
 
   release(): void {
@@ -78,7 +83,11 @@ class NodeDirectoryLock implements DirectoryLock {
     this.#sockets.close();
     for (const resource of this.#resources) resource.close();
     // Last, because a new directory can then get the inode number, and with it the kernel name.
-    fs.closeSync(this.#descriptor);
+    try {
+      fs.closeSync(this.#descriptor);
+    } catch {
+      // The server of an earlier mount may have exited. The descriptor is closed regardless.
+    }
   }
 
   async #acquireOnLinux(options: DirectoryLockOptions): Promise<boolean> {
@@ -96,7 +105,7 @@ class NodeDirectoryLock implements DirectoryLock {
   }
 
   async #bindName(isWindows: boolean): Promise<boolean> {
-    const server = await bindKernelName(this.#id(), isWindows);
+    const server = await bindKernelName(await this.#id(), isWindows);
     if (server !== undefined) this.#resources.push(server);
     return server !== undefined;
   }
@@ -144,8 +153,8 @@ class NodeDirectoryLock implements DirectoryLock {
   }
 
   /** The same for every path, symbolic link and bind mount that leads to the directory. */
-  #id(): string {
-    const { dev, ino } = fs.fstatSync(this.#descriptor, { bigint: true });
+  async #id(): Promise<string> {
+    const { dev, ino } = await fstat(this.#descriptor, { bigint: true });
     return `${dev.toString(16)}-${ino.toString(16)}`;
   }
 }

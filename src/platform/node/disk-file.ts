@@ -2,10 +2,12 @@
 import * as fs from "node:fs";
 import { type } from "node:os";
 import { promisify } from "node:util";
+import { assert } from "../../base/assert.ts";
 import {
   DiskError,
   type DiskFile,
   type DurableWrite,
+  type FileStatus,
   type LinkStatus,
   type ReadUrgency,
   type WriteTimes,
@@ -44,13 +46,15 @@ export function totalFileBytes(): number {
 
 export class NodeFile implements DiskFile {
   readonly path: string;
-  readonly #fd: number;
+  #fd: number;
   readonly #log: Logger;
   readonly #usesThread: boolean;
   readonly #source: ReadSource;
   #isOpen = true;
   /** On macOS, a second descriptor holds the lock. */
   #lockDescriptor: number | undefined;
+  /** The descriptors on earlier mounts, which may have failed since. */
+  readonly #formerDescriptors: number[] = [];
 
   constructor(path: string, descriptor: number, log: Logger, usesThread: boolean) {
     this.path = path;
@@ -62,6 +66,10 @@ export class NodeFile implements DiskFile {
 
   size(): number {
     return blocking(this.path, () => fs.fstatSync(this.#descriptor).size);
+  }
+
+  async statAsync(): Promise<FileStatus> {
+    return toStatus(await inPool(this.path, () => fstat(this.#descriptor)));
   }
 
   readSync(target: Uint8Array, position: number): number {
@@ -189,9 +197,18 @@ export class NodeFile implements DiskFile {
     });
   }
 
+  takeOver(other: DiskFile): void {
+    assert(other instanceof NodeFile && other.#lockDescriptor === undefined, "only an unlocked file is taken over");
+    const [former, next] = [this.#descriptor, other.#descriptor];
+    this.#formerDescriptors.push(former);
+    this.#fd = next;
+    other.#isOpen = false;
+  }
+
   close(): void {
     if (!this.#isOpen) return;
     this.#isOpen = false;
+    void this.#closeFormerDescriptors();
     blocking(this.path, () => {
       if (this.#lockDescriptor !== undefined) fs.closeSync(this.#lockDescriptor);
       fs.closeSync(this.#fd);
@@ -201,6 +218,7 @@ export class NodeFile implements DiskFile {
   async closeAsync(): Promise<void> {
     if (!this.#isOpen) return;
     this.#isOpen = false;
+    void this.#closeFormerDescriptors();
     try {
       await inPool(this.path, async () => {
         if (this.#lockDescriptor !== undefined) await close(this.#lockDescriptor);
@@ -211,6 +229,10 @@ export class NodeFile implements DiskFile {
     }
   }
 
+  async #closeFormerDescriptors(): Promise<void> {
+    for (const former of this.#formerDescriptors) await inPool(this.path, () => close(former)).catch(() => undefined);
+  }
+
   /** A call that was queued when the file closed must not use the descriptor, which may have been reused. */
   get #descriptor(): number {
     if (!this.#isOpen) throw new DiskError("EBADF", this.path, `${this.path}: file already closed`);
@@ -219,6 +241,18 @@ export class NodeFile implements DiskFile {
 
   readonly #toError = ({ message, ...fields }: SystemFailure): Error =>
     diskError(this.path, Object.assign(new Error(message), fields));
+}
+
+export function toStatus(status: fs.Stats): FileStatus {
+  return {
+    size: status.size,
+    isDirectory: status.isDirectory(),
+    permissions: status.mode & 0o7777,
+    modifiedMs: status.mtimeMs,
+    device: status.dev,
+    inode: status.ino,
+    links: status.nlink,
+  };
 }
 
 /** `sources` without the first `count` bytes; empty in the usual case of a complete write. */

@@ -14,7 +14,7 @@ import type {
 import type { Logger } from "../logger.ts";
 import { tryLockDirectory } from "./directory-lock.ts";
 import { blocking, diskError, hasCode, ignoring, inPool } from "./disk-calls.ts";
-import { NodeFile } from "./disk-file.ts";
+import { NodeFile, toStatus } from "./disk-file.ts";
 import { isListedAsLocked } from "./flock.ts";
 import { InheritedOwners, unlessDenied } from "./inherited-owners.ts";
 
@@ -214,18 +214,6 @@ function changeOwner(call: () => void): void {
   } catch (error) {
     unlessDenied(error);
   }
-}
-
-function toStatus(status: fs.Stats): FileStatus {
-  return {
-    size: status.size,
-    isDirectory: status.isDirectory(),
-    permissions: status.mode & 0o7777,
-    modifiedMs: status.mtimeMs,
-    device: status.dev,
-    inode: status.ino,
-    links: status.nlink,
-  };
 }
 
 /** On Windows fsync is FlushFileBuffers, which rejects the read-only handle of a directory. NTFS journals names itself. */

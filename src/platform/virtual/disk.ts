@@ -1,5 +1,6 @@
 /** One process's `Disk` on a {@link VirtualDrive}. Calls take virtual time, and the disk is unusable after a crash. */
 import { resolve } from "node:path";
+import { assert } from "../../base/assert.ts";
 import type { Clock } from "../clock.ts";
 import {
   type DirectoryLock,
@@ -73,16 +74,7 @@ export class VirtualDisk implements Disk {
   }
 
   stat(path: string): FileStatus {
-    const inode = this.#find(path);
-    return {
-      size: inode.kind === "file" ? inode.current.size : 0,
-      isDirectory: inode.kind === "directory",
-      permissions: inode.permissions,
-      modifiedMs: inode.modifiedMs,
-      device: 0,
-      inode: inode.kind === "file" ? inode.number : 0,
-      links: inode.kind === "file" ? inode.links : 1,
-    };
+    return statusOf(this.#find(path), this.drive.device);
   }
 
   volume(): Promise<VolumeSpace | undefined> {
@@ -277,18 +269,24 @@ export class VirtualDisk implements Disk {
 class VirtualFile implements DiskFile {
   readonly path: string;
   readonly #disk: VirtualDisk;
-  readonly #inode: Inode;
+  #inode: Inode;
+  #device: number;
   #isOpen = true;
 
   constructor(disk: VirtualDisk, path: string, inode: Inode) {
     this.#disk = disk;
     this.path = path;
     this.#inode = inode;
+    this.#device = disk.drive.device;
     if (inode.kind === "file") inode.openFiles.add(this);
   }
 
   size(): number {
     return this.#file().current.size;
+  }
+
+  statAsync(): Promise<FileStatus> {
+    return attempt(() => Promise.resolve(statusOf(this.#file(), this.#device)));
   }
 
   readSync(target: Uint8Array, position: number): number {
@@ -382,17 +380,29 @@ class VirtualFile implements DiskFile {
     });
   }
 
-  linkStatus(path: string): Promise<LinkStatus> {
+  linkStatus(path: string, comparesDevice = false): Promise<LinkStatus> {
     return attempt(() => {
       const file = this.#file();
       const named = file.links === 1 ? "only" : "shared";
-      return Promise.resolve(this.#disk.drive.find(path) === file ? named : "none");
+      const { drive } = this.#disk;
+      return Promise.resolve(
+        drive.find(path) === file && (!comparesDevice || drive.device === this.#device) ? named : "none",
+      );
     });
   }
 
   /** Virtual files have no owner, and nothing changes their mode. */
   copyOwnerAndMode(): Promise<void> {
     return Promise.resolve();
+  }
+
+  takeOver(other: DiskFile): void {
+    assert(other instanceof VirtualFile, "only a file of the same disk is taken over");
+    this.#file().openFiles.delete(this);
+    other.#file().openFiles.add(this);
+    this.#inode = other.#inode;
+    this.#device = other.#device;
+    other.close();
   }
 
   closeAsync(): Promise<void> {
@@ -422,6 +432,18 @@ function attempt<T>(call: () => Promise<T>): Promise<T> {
   } catch (error) {
     return error instanceof CrashedError ? new Promise(() => undefined) : Promise.reject(error);
   }
+}
+
+function statusOf(inode: Inode, device: number): FileStatus {
+  return {
+    size: inode.kind === "file" ? inode.current.size : 0,
+    isDirectory: inode.kind === "directory",
+    permissions: inode.permissions,
+    modifiedMs: inode.modifiedMs,
+    device,
+    inode: inode.kind === "file" ? inode.number : 0,
+    links: inode.kind === "file" ? inode.links : 1,
+  };
 }
 
 function failure(code: string, path: string): DiskError {

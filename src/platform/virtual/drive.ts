@@ -178,6 +178,8 @@ export class VirtualDrive {
    * directory that has one.
    */
   deniedWhileOpen: readonly ("rename" | "remove")[] = [];
+  /** The device number of the current mount. */
+  device = 0;
   readonly root = new DirectoryInode(0o755);
   readonly #random: SeededRandom;
   #crashAt = Infinity;
@@ -212,6 +214,12 @@ export class VirtualDrive {
     this.generation += 1;
     this.#crashAt = Infinity;
     this.#onCrash = undefined;
+    unlock(this.root);
+  }
+
+  /** Gives the drive a new device number. Open files keep the old one, and their locks do not affect the new mount. */
+  remount(): void {
+    this.device += 1;
     unlock(this.root);
   }
 

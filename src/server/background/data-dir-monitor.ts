@@ -7,14 +7,16 @@
  *
  * A suspended member neither sends nor steps Raft messages and is never the leader, so it acknowledges no write, append or vote.
  * To Raft that is a partition. It exits only if a quorum works without it, because its open files may be the last copy of the data.
- * A check that fails or hangs changes nothing.
+ * A check that fails or hangs changes nothing. After a remount the files are back once they are open and locked on the new mount, which
+ * requires the proof of platform/remount.ts.
  *
  * etcd notices only a missing directory, and exits: see `purgeFile` in server/etcdserver/server.go. It also exits if a purge fails, or
  * if hashing or defragmentation cannot read the database. This member then only becomes unhealthy.
  */
-import type { DiskError } from "../../platform/disk.ts";
-import { DisplacedFileError, type FileLocation } from "../../platform/file-location.ts";
+import { DiskError } from "../../platform/disk.ts";
+import { DisplacedFileError, type FileLocation, hasLeftPath } from "../../platform/file-location.ts";
 import type { Logger } from "../../platform/logger.ts";
+import { notSameFile } from "../../platform/remount.ts";
 import { type DataDirProblem, dataDirProblems } from "../../wire/data-dir-problems.ts";
 import type { MemberContext } from "../consensus/member-context.ts";
 import type { DataDirStatus } from "../contract/member.ts";
@@ -22,10 +24,18 @@ import type { DataDirStatus } from "../contract/member.ts";
 const CHECK_INTERVAL_MS = 1_000;
 /** The longest that etcd runs without its directory. An earlier exit could let a supervisor restart the member amid a restore. */
 const EXIT_AFTER_MS = 30_000;
+/** Each attempt to follow a remount writes to the open files, and briefly locks a directory that may be another member's. */
+const REMOUNT_RETRY_MS = 5_000;
+/** A few checks of a suspended member may be inconclusive because a file is being replaced. */
+const INCONCLUSIVE_CHECKS_MAX = 5;
+const SAVE_ADVICE =
+  "this process may hold the last copy of the data: run `etcdctl snapshot save` against it before you stop it";
 
 interface Displacement {
   readonly error: DiskError;
   readonly sinceMs: number;
+  hasAdvisedRestart: boolean;
+  inconclusiveChecks: number;
 }
 
 export class DataDirMonitor implements DataDirStatus {
@@ -37,6 +47,7 @@ export class DataDirMonitor implements DataDirStatus {
   readonly #log: Logger;
   #displacement: Displacement | undefined;
   #hasWalFailed = false;
+  #nextRemountAttemptMs = 0;
   #isUnreadable = false;
   #isReading = false;
   #checking: Promise<FileLocation> | undefined;
@@ -79,18 +90,43 @@ export class DataDirMonitor implements DataDirStatus {
   walFailed(error: DiskError): void {
     this.#hasWalFailed = true;
     this.#suspend(error);
+    this.#adviseRestart(error);
   }
 
   async #check(): Promise<FileLocation> {
     const { wal, locateDatabase, dirs } = this.#base.bootstrapped;
     const segment = await wal.locate();
     const database = await locateDatabase();
-    if (segment === "displaced") this.#suspend(new DisplacedFileError(dirs.walDir));
-    else if (database === "displaced") this.#suspend(new DisplacedFileError(dirs.backendPath));
+    if (hasLeftPath(segment)) this.#suspend(new DisplacedFileError(dirs.walDir));
+    else if (hasLeftPath(database)) this.#suspend(new DisplacedFileError(dirs.backendPath));
+    const locations = [segment, database];
+    if (locations.includes("remounted") && !locations.includes("displaced")) void this.#followRemount();
     const isInPlace = segment === "inPlace" && database === "inPlace";
     if (isInPlace) this.#resume();
-    if (this.#displacement !== undefined) return "displaced";
-    return isInPlace ? "inPlace" : "unknown";
+    const displacement = this.#displacement;
+    if (displacement === undefined) return isInPlace ? "inPlace" : "unknown";
+    const isInconclusive = !isInPlace && !locations.some(hasLeftPath);
+    displacement.inconclusiveChecks = isInconclusive ? displacement.inconclusiveChecks + 1 : 0;
+    if (displacement.inconclusiveChecks === INCONCLUSIVE_CHECKS_MAX)
+      this.#adviseRestart(notSameFile(dirs.memberDir, "holds a copy of the open files, or they cannot be accessed"));
+    return "displaced";
+  }
+
+  async #followRemount(): Promise<void> {
+    const { bootstrapped, lifecycle, platform } = this.#base;
+    if (this.#hasWalFailed || lifecycle.isStopping || platform.clock.monotonic() < this.#nextRemountAttemptMs) return;
+    this.#nextRemountAttemptMs = Infinity;
+    try {
+      await bootstrapped.wal.followRemount();
+      if (lifecycle.isStopping) return;
+      await bootstrapped.backend.followRemount();
+      this.#nextRemountAttemptMs = 0;
+    } catch (error) {
+      if (lifecycle.isStopping) return;
+      if (!(error instanceof DiskError)) throw error;
+      this.#nextRemountAttemptMs = platform.clock.monotonic() + REMOUNT_RETRY_MS;
+      this.#adviseRestart(error);
+    }
   }
 
   async #checkReads(): Promise<void> {
@@ -108,15 +144,31 @@ export class DataDirMonitor implements DataDirStatus {
   #suspend(error: DiskError): void {
     const { consensus, platform, events } = this.#base;
     if (this.#displacement !== undefined) return;
-    this.#displacement = { error, sinceMs: platform.clock.monotonic() };
+    this.#displacement = {
+      error,
+      sinceMs: platform.clock.monotonic(),
+      hasAdvisedRestart: false,
+      inconclusiveChecks: 0,
+    };
     consensus.suspend();
+    const outlook = this.#hasWalFailed
+      ? "It needs a restart"
+      : "It resumes if the same files are moved back or mounted again, and otherwise needs a restart, as with a copy of them";
     this.#log.error("the files of this member are no longer in its data directory; rejecting writes", {
       error,
-      advice:
-        "this process may hold the last copy of the data: run `etcdctl snapshot save` against it before you stop it. " +
-        "It resumes if the files are moved back, and exits after 30 s if its peers have a leader",
+      advice: `${SAVE_ADVICE}. ${outlook}. It exits after 30 s if its peers have a leader`,
     });
     events.record({ kind: "repair", level: "problem", summary: `Stopped accepting writes: ${error.message}` });
+  }
+
+  #adviseRestart(error: DiskError): void {
+    const displacement = this.#displacement;
+    if (displacement === undefined || displacement.hasAdvisedRestart) return;
+    displacement.hasAdvisedRestart = true;
+    this.#log.error("this member cannot resume with the files in its data directory; a restart is needed", {
+      error,
+      advice: `${SAVE_ADVICE}. A restart uses the files that are in the data directory then`,
+    });
   }
 
   #resume(): void {

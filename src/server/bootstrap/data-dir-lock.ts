@@ -8,9 +8,10 @@
 import { dirname, join } from "node:path";
 import { formatDuration } from "../../base/duration.ts";
 import type { Clock, Timer } from "../../platform/clock.ts";
-import { type DirectoryLock, type Disk, DiskError, type DiskFile } from "../../platform/disk.ts";
-import { type FileLocation, locateFile, locateFileInUse } from "../../platform/file-location.ts";
+import { type Disk, DiskError, type DiskFile } from "../../platform/disk.ts";
+import { type FileLocation, hasLeftPath, locateFile, locateFileInUse } from "../../platform/file-location.ts";
 import type { Logger } from "../../platform/logger.ts";
+import { RemountableLock } from "../../platform/remountable-lock.ts";
 import { sleep } from "../../platform/sleep.ts";
 import { tryRemove, tryRemoveAsync } from "../../platform/try-remove.ts";
 import type { DatabaseLock } from "../../storage/backend/database-lock.ts";
@@ -48,7 +49,7 @@ export class DataDirLockedError extends Error {
 export class DataDirLock implements DatabaseLock {
   readonly #disk: Disk;
   readonly #path: string;
-  readonly #directory: DirectoryLock;
+  readonly #directory: RemountableLock;
   #stopInheriting: (() => void) | undefined;
   #database: DiskFile | undefined;
   /** Counts the starts and the ends of replacements, so it is odd during one. */
@@ -57,6 +58,8 @@ export class DataDirLock implements DatabaseLock {
   readonly #movedAside = new Set<string>();
   /** Becomes one of {@link #movedAside} when the replacement is durable. */
   #lastMovedAside: string | undefined;
+  /** The database on earlier mounts, where upstream etcd may be waiting for it. */
+  readonly #onEarlierMounts: DiskFile[] = [];
   /** Replaced database files that have been unlinked. */
   readonly #unlinked: DiskFile[] = [];
   /** Former databases that must stay intact. They stay locked instead. */
@@ -65,7 +68,7 @@ export class DataDirLock implements DatabaseLock {
   #clock: Clock | undefined;
   #sweeper: Timer | undefined;
 
-  private constructor(disk: Disk, path: string, directory: DirectoryLock) {
+  private constructor(disk: Disk, path: string, directory: RemountableLock) {
     this.#disk = disk;
     this.#path = path;
     this.#directory = directory;
@@ -82,7 +85,7 @@ export class DataDirLock implements DatabaseLock {
     const memberDir = join(dataDir, "member");
     const walDir = target.walDir ?? join(memberDir, "wal");
     if (await isWalLocked(disk, walDir)) return undefined;
-    const directory = await disk.tryLockDirectory(dataDir, { isReadOnly, mayBeShared: true });
+    const directory = await RemountableLock.tryAcquire(disk, dataDir, { isReadOnly, mayBeShared: true });
     if (directory === undefined) return undefined;
     const lock = new DataDirLock(disk, databaseOf(dataDir), directory);
     let isAcquired = false;
@@ -173,6 +176,24 @@ export class DataDirLock implements DatabaseLock {
     }
   }
 
+  followRemount(reopen: () => Promise<void>): Promise<void> {
+    return this.#directory.extend(async () => {
+      const previous = this.#database;
+      if (previous === undefined || (await this.locateDatabase()) !== "remounted") return;
+      const next = await this.#disk.openAsync(this.#path, "write");
+      try {
+        if (!(await next.tryLock())) await this.#moveSharedLock(previous, next);
+        await reopen();
+        // The lock may have been released meanwhile.
+        if (this.#database !== previous) return;
+        this.#onEarlierMounts.push(previous);
+        this.#database = next;
+      } finally {
+        if (this.#database !== next) await next.closeAsync();
+      }
+    });
+  }
+
   /** Whether the database is still in the directory. A failed disk call yields `unknown`. */
   async locateDatabase(): Promise<FileLocation> {
     const file = this.#database;
@@ -188,6 +209,7 @@ export class DataDirLock implements DatabaseLock {
    */
   async releaseReplaced(): Promise<void> {
     for (const file of this.#unlinked.splice(0)) await this.#discard(file);
+    await this.#closeEarlierMounts();
     if (this.#lastMovedAside !== undefined) this.#movedAside.add(this.#lastMovedAside);
     this.#lastMovedAside = undefined;
     await this.#removeMovedAside();
@@ -199,6 +221,7 @@ export class DataDirLock implements DatabaseLock {
     const files = [...this.#unlinked.splice(0), ...this.#retained, this.#database];
     this.#retained.clear();
     this.#database = undefined;
+    void this.#closeEarlierMounts();
     for (const file of files) file?.close();
   }
 
@@ -214,6 +237,22 @@ export class DataDirLock implements DatabaseLock {
       this.#movedAside.clear();
       this.#directory.release();
     }
+  }
+
+  /** A network file system shares flock(2) locks between its mounts, so the holder may be this process. */
+  async #moveSharedLock(previous: DiskFile, next: DiskFile): Promise<void> {
+    await previous.closeAsync();
+    await this.#closeEarlierMounts();
+    // The server learns of a close asynchronously.
+    for (let waitedMs = 0; !(await next.tryLock()); waitedMs += RETRY_MS) {
+      if (this.#clock === undefined || waitedMs >= WARNING_AFTER_MS)
+        throw new DiskError("EWOULDBLOCK", this.#path, `${this.#path} is locked by another process`);
+      await sleep(this.#clock, RETRY_MS);
+    }
+  }
+
+  async #closeEarlierMounts(): Promise<void> {
+    for (const file of this.#onEarlierMounts.splice(0)) await file.closeAsync();
   }
 
   async #settleReplacement(log: Logger): Promise<void> {
@@ -240,7 +279,7 @@ export class DataDirLock implements DatabaseLock {
   async #checkLocation(): Promise<void> {
     const path = this.#path;
     const file = this.#database;
-    if (file === undefined || (await locateFile(this.#disk, file, path, META_PAGES)) !== "displaced") return;
+    if (file === undefined || !hasLeftPath(await locateFile(this.#disk, file, path, META_PAGES))) return;
     if ((await this.#disk.statAsync(path)) === undefined) return;
     throw new DiskError("ESTALE", path, `${path} was replaced while the member was running`);
   }

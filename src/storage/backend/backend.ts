@@ -329,6 +329,22 @@ export class Backend implements BackendReader {
     return this.#changeFile(() => this.#defragmentNow());
   }
 
+  /**
+   * If the volume was mounted again, moves the file and its lock to the new mount. Commits wait meanwhile.
+   *
+   * @throws {DiskError} if the file there is not provably the same. The database then stays usable on the old mount.
+   */
+  followRemount(): Promise<void> {
+    return this.#changeFile(async () => {
+      await this.#commits.beginSwitch();
+      await this.#followRemount().finally(() => this.#commits.endFileChange());
+    });
+  }
+
+  #followRemount(): Promise<void> {
+    return this.#lock.followRemount(() => this.#file.db.reopen(this.#disk, this.#clock, this.#path));
+  }
+
   /** Serializes file changes: a copy of the old file must never be renamed over a file that has replaced it. */
   #changeFile(change: () => Promise<void>): Promise<void> {
     const done = this.#fileChange.then(change);
@@ -380,6 +396,7 @@ export class Backend implements BackendReader {
     if (this.#commits.isPaused) await this.commit();
     await this.#commits.beginSwitch();
     try {
+      await this.#followRemount();
       const options = boltOptions(this.#options, 0);
       const slicer = slicerOf(this.#clock);
       const next = await slicer.run("database open", await loadFile(this.#disk, path, options));

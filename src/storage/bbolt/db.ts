@@ -6,6 +6,7 @@ import { assert } from "../../base/assert.ts";
 import { runToCompletion, type Steps } from "../../base/steps.ts";
 import { reading } from "../../base/waits.ts";
 import { CorruptionError } from "../../base/corruption.ts";
+import type { Clock } from "../../platform/clock.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
 import type { Pace } from "../../platform/slicer.ts";
 import { isBlank } from "./blank-file.ts";
@@ -18,6 +19,7 @@ import { PageCache } from "./page-cache.ts";
 import type { Page } from "./page.ts";
 import { reachablePages } from "./reachable.ts";
 import { ReadAhead } from "./read-ahead.ts";
+import { reopenDatabase } from "./reopen.ts";
 import { RunLengths } from "./run-lengths.ts";
 import { StagedFile } from "./staged-file.ts";
 import type { TxHost } from "./tx-host.ts";
@@ -254,6 +256,12 @@ export class BoltDb {
   /** Fsyncs the file. With `noSync`, nothing else does. */
   sync(): Promise<void> {
     return this.#file.sync();
+  }
+
+  /** @see reopenDatabase */
+  reopen(disk: Disk, clock: Clock, path: string): Promise<void> {
+    assert(!this.#writing, "bbolt: a write transaction is open");
+    return reopenDatabase({ disk, clock }, { file: this.#file, path, meta: this.meta });
   }
 
   /** Closes the file once no transaction is open any more. */

@@ -1,9 +1,17 @@
 /** Writes WAL batches to segment files. See docs/decisions/0002-wal-preallocation.md for the zeros written ahead. */
 import { join } from "node:path";
+import { equalBytes } from "../../base/bytes.ts";
 import { formatDuration } from "../../base/duration.ts";
 import { type Failpoint, failpointsOff } from "../../base/failpoints.ts";
 import type { Disk, DiskFile, DurableWrite } from "../../platform/disk.ts";
-import { DisplacedFileError, type FileLocation, locateFileInUse } from "../../platform/file-location.ts";
+import {
+  DisplacedFileError,
+  type FileLocation,
+  hasLeftPath,
+  locateFileInUse,
+  readRange,
+} from "../../platform/file-location.ts";
+import { notSameFile, PROBE_BYTES, reopenIfSame } from "../../platform/remount.ts";
 import { type SegmentName, TEMPORARY_NAME } from "./segment.ts";
 import type { WalOptions } from "./wal-options.ts";
 
@@ -13,6 +21,8 @@ const SLOW_SYNC_MS = 1000;
 const ZEROS_SIZE = 512 << 10;
 /** The last bytes written identify a segment. */
 const SAMPLE_SIZE = 4096;
+/** A reader stops at the zeros that follow the last record, and examines fewer bytes than this. */
+const END_MARK_SIZE = 64;
 
 /** Records that go to the disk in one write. */
 export interface SegmentBatch {
@@ -76,6 +86,27 @@ export class SegmentWriter {
     return locateFileInUse(this.#disk, { file: this.#file, path, sample }, () => path === this.#finalPath);
   }
 
+  /** Continues the segment on a new mount. No write may run meanwhile. @throws {DiskError} unless it is the same, unchanged file. */
+  async reopen(): Promise<void> {
+    const [disk, file, offset, path] = [this.#disk, this.#file, this.#offset, this.#finalPath];
+    if (path === undefined) return;
+    if (await disk.hasRecordLock(path)) throw notSameFile(path, "is locked by another process");
+    // Before the probe, which would overwrite the records of a process that has continued the segment.
+    const start = Math.max(0, offset - SAMPLE_SIZE);
+    const named = await disk.openAsync(path, "read");
+    let tail: Uint8Array;
+    try {
+      tail = await readRange(named, { start, end: offset + END_MARK_SIZE });
+    } finally {
+      await named.closeAsync();
+    }
+    const hasOwnRecords = equalBytes(tail.subarray(0, offset - start), await readRange(file, { start, end: offset }));
+    if (!hasOwnRecords || tail.subarray(offset - start).some((byte) => byte !== 0))
+      throw notSameFile(path, "does not end with this member's last record");
+    const probeAt = Math.max(this.#segmentSize - PROBE_BYTES, offset + END_MARK_SIZE);
+    await reopenIfSame({ disk, clock: this.#options.clock }, { file, path, probeAt });
+  }
+
   /** Resolves when the batch is durable. */
   async write(batch: SegmentBatch): Promise<void> {
     if (batch.begins !== undefined) await this.#beginSegment();
@@ -137,7 +168,7 @@ export class SegmentWriter {
   /** Opens the next segment under its temporary name. */
   async #beginSegment(): Promise<void> {
     // The directory may hold a restored member by now.
-    if ((await this.locate()) === "displaced") throw new DisplacedFileError(this.#directory);
+    if (hasLeftPath(await this.locate())) throw new DisplacedFileError(this.#directory);
     await this.close();
     this.#file = await this.#disk.openAsync(join(this.#directory, TEMPORARY_NAME), "create");
     // A crash may have left records in the file.

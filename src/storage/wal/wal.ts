@@ -25,8 +25,9 @@ import { assert } from "../../base/assert.ts";
 import { bufferPool } from "../../base/buffer-pool.ts";
 import { emptyBytes } from "../../base/bytes.ts";
 import { promised } from "../../base/promised.ts";
-import { type DirectoryLock, type Disk, DiskError, type DiskFile } from "../../platform/disk.ts";
+import { type Disk, DiskError, type DiskFile } from "../../platform/disk.ts";
 import { type FileLocation, isDisplacement } from "../../platform/file-location.ts";
+import type { RemountableLock } from "../../platform/remountable-lock.ts";
 import { type Entry, type HardState, NONE } from "../../wire/raft/types.ts";
 import { isUnchanged, type WalContents, type ReadWal, readWal, type Skip } from "./wal-reader.ts";
 import { makeFirstSegment } from "./first-segment.ts";
@@ -73,7 +74,7 @@ export class Wal {
   /** Segments that must not be purged, oldest first; the last is being filled. */
   #held: SegmentName[];
   /** Holds the lock on the directory. */
-  readonly #lock: DirectoryLock | undefined;
+  readonly #lock: RemountableLock | undefined;
 
   readonly #writer: SegmentWriter;
   /** Offset that the records encoded so far will reach in their segment. */
@@ -255,6 +256,23 @@ export class Wal {
     return this.#writer.locate();
   }
 
+  /**
+   * If the volume was mounted again, moves the open segment and the lock to the new mount. Saves wait meanwhile.
+   *
+   * @throws {DiskError} if the segment there is not provably the same. The WAL then stays usable on the old mount.
+   */
+  async followRemount(): Promise<void> {
+    while (!this.#isIdle()) await new Promise<void>((resolve) => this.#idleWaiters.push(resolve));
+    if (this.#isClosed || this.#failure !== undefined) return;
+    this.#isFlushing = true;
+    try {
+      await this.#followRemount();
+    } finally {
+      this.#isFlushing = false;
+      this.#schedule();
+    }
+  }
+
   /** Deletes the oldest released segments while there are more than `keepCount`. */
   purge(keepCount: number): Promise<PurgeResult> {
     const keep = { count: keepCount, fromSequence: this.#held[0].sequence };
@@ -273,6 +291,12 @@ export class Wal {
     });
     await this.#writer.close();
     this.#lock?.release();
+  }
+
+  async #followRemount(): Promise<void> {
+    if ((await this.#writer.locate()) !== "remounted") return;
+    const reopen = (): Promise<void> => this.#writer.reopen();
+    await (this.#lock?.extend(reopen) ?? reopen());
   }
 
   #checkEntries(entries: readonly Entry[]): void {
@@ -347,6 +371,8 @@ export class Wal {
       }
       const batch = this.#sealed[0];
       try {
+        // The next segment is created by path. If this fails, the cut reports the displacement.
+        if (batch.isLast) await this.#followRemount().catch(unlessDiskError);
         await this.#writer.write(batch);
       } catch (error) {
         this.#fail(error as Error);
@@ -386,12 +412,16 @@ export class Wal {
 }
 
 interface Tail {
-  readonly lock: DirectoryLock | undefined;
+  readonly lock: RemountableLock | undefined;
   readonly file: DiskFile;
   readonly segments: readonly SegmentName[];
   readonly offset: number;
   readonly crc: number;
   readonly lastIndex: number;
+}
+
+function unlessDiskError(error: unknown): void {
+  if (!(error instanceof DiskError)) throw error;
 }
 
 function emptyBatch(): Batch {

@@ -29,11 +29,17 @@ function displaced(member: ObservedMember, observation: Observation): Draft {
     evidence: [`${name}: ${dataDirProblems.displaced}`],
     advice:
       "Do not stop it yet: the process may hold the last copy of the data. Save a snapshot from it. Then move its files " +
-      "back, restore the snapshot or, if its peers have a quorum, replace the member.",
+      "back, restore the snapshot or, if its peers have a quorum, replace the member. If it has not resumed ten seconds " +
+      "after its files are back, it needs a restart.",
     steps: [
       inspect(thisMachine, "Save its data.", save),
       logStep(member, observation),
-      change("low", hostOf(member), "If its files were moved, move them back.", "It resumes without a restart."),
+      change(
+        "low",
+        hostOf(member),
+        "If its files were moved or unmounted, move them back or mount them again.",
+        "It resumes with the same files. After a copy was put back, or after a WAL write has failed, it needs a restart.",
+      ),
     ],
   };
 }
