@@ -134,11 +134,15 @@ test("a write that fails in the fsync thread reports the system's error", async 
   file.close();
 });
 
-test("free space excludes the blocks reserved for root", async () => {
+test.each([
+  ["frsize", { bsize: 2560, frsize: 10 }],
+  ["bsize if Node.js lacks frsize", { bsize: 10, frsize: undefined }],
+  ["bsize if frsize is zero", { bsize: 10, frsize: 0 }],
+])("free space excludes the blocks reserved for root, and is in units of %s", async (_, sizes) => {
   const real = await promises.statfs(directory);
   const statfs = vi
     .spyOn(promises, "statfs")
-    .mockResolvedValue(Object.assign(real, { bsize: 10, blocks: 9, bfree: 5, bavail: 2 }));
+    .mockResolvedValue(Object.assign(real, sizes, { blocks: 9, bfree: 5, bavail: 2 }));
   const volume = await disk.volume(directory).finally(() => statfs.mockRestore());
   expect(volume).toEqual({ freeBytes: 20, totalBytes: 90 });
 });

@@ -110,9 +110,12 @@ export class NodeDisk implements Disk {
 
   async volume(path: string): Promise<VolumeSpace | undefined> {
     // Not `bfree`: root in a container lacks the capability to use the reserved blocks.
-    const { bsize, blocks, bavail } = await inPool(path, () => fs.promises.statfs(path));
+    const stats: fs.StatsFs & { frsize?: number } = await inPool(path, () => fs.promises.statfs(path));
+    const { bsize, frsize, blocks, bavail } = stats;
+    // The counts are in units of `frsize`, which older Node.js lacks. `bsize` is the transfer size: 256 blocks on virtiofs.
+    const blockBytes = frsize || bsize;
     // Some network file systems report only zeros.
-    return blocks > 0 ? { freeBytes: bavail * bsize, totalBytes: blocks * bsize } : undefined;
+    return blocks > 0 ? { freeBytes: bavail * blockBytes, totalBytes: blocks * blockBytes } : undefined;
   }
 
   list(path: string): string[] {
