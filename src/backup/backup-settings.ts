@@ -1,8 +1,9 @@
 /** `--quorate-backup-*`: the settings of scheduled and continuous backup. */
-import { relative, resolve } from "node:path";
+import { resolve } from "node:path";
 import { messageOf } from "../base/errors.ts";
 import { type CronSchedule, parseCron } from "../base/cron.ts";
 import { parseDuration } from "../base/duration.ts";
+import { containsPath } from "../base/file-path.ts";
 import { keysOfLines } from "../base/user-text.ts";
 import type { Retention } from "./catalog.ts";
 import { formatLocation, parseLocation, type RepositoryLocation, type S3Location } from "./store/location.ts";
@@ -137,7 +138,7 @@ function locationOf(values: BackupFlags, flag: (typeof locationFlags)[number]): 
       storageClass: values["quorate-backup-s3-storage-class"],
     }),
   );
-  if (location.kind === "directory" && isInside(location.path, values["data-dir"]))
+  if (location.kind === "directory" && containsPath(values["data-dir"], location.path))
     throw new Error(`--quorate-${flag} is in the data directory: losing the data would lose the backups too`);
   return location;
 }
@@ -147,11 +148,6 @@ function parseSchedule(expression: string): CronSchedule {
   const schedule = parseCron(expression);
   if (schedule.next(0) === undefined) throw new Error(`${JSON.stringify(expression)} never matches a date`);
   return schedule;
-}
-
-function isInside(path: string, folder: string): boolean {
-  const relativePath = relative(resolve(folder), resolve(path));
-  return relativePath === "" || !/^\.\.(\/|$)/.test(relativePath);
 }
 
 /** Parses a number of backups (`14`), a maximum age (`30d`) or both (`14,30d`). Empty keeps all backups. @throws {Error} */

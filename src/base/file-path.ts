@@ -1,4 +1,4 @@
-import { normalize, parse, sep } from "node:path";
+import nativePath, { normalize, parse, type PlatformPath, sep } from "node:path";
 
 /**
  * Normalizes a file path like Go's `filepath.Clean`, without a trailing slash. Only a normalized path can be compared
@@ -7,4 +7,15 @@ import { normalize, parse, sep } from "node:path";
 export function normalizeFilePath(path: string): string {
   const normal = normalize(path);
   return normal.endsWith(sep) && normal !== parse(normal).root ? normal.slice(0, -1) : normal;
+}
+
+/**
+ * Whether `path` is `directory`, or below it. Relative paths start at the working directory, and symbolic links are not followed.
+ *
+ * @param syntax - `path.win32` or `path.posix`, instead of this system's.
+ */
+export function containsPath(directory: string, path: string, syntax: PlatformPath = nativePath): boolean {
+  const route = syntax.relative(directory, path);
+  // On Windows, no relative path leads to another drive or server.
+  return !syntax.isAbsolute(route) && route.split(syntax.sep)[0] !== "..";
 }

@@ -2,8 +2,9 @@
  * Corrupt files are renamed, never deleted: `db.20261225T101112Z.broken`. The timestamp also records the last repair,
  * because a member that is corrupted repeatedly needs a new disk, not another copy.
  */
-import { basename, dirname, join, resolve, sep } from "node:path";
+import { basename, dirname, join, resolve } from "node:path";
 import { assert } from "../base/assert.ts";
+import { containsPath } from "../base/file-path.ts";
 import type { Clock } from "../platform/clock.ts";
 import { type Disk, DiskError, isDenied } from "../platform/disk.ts";
 import { syncDirectoryEntries } from "../server/bootstrap/data-dir.ts";
@@ -61,7 +62,7 @@ export function quarantineMember(
   const isDedicated = resolve(walDir) !== resolve(memberDir, "wal");
   const realWalDir = disk.exists(walDir) ? disk.realPath(walDir) : undefined;
   const holdsWalDir =
-    isInside(resolve(walDir), resolve(memberDir)) || isInside(realWalDir ?? "", disk.realPath(memberDir));
+    containsPath(memberDir, walDir) || (realWalDir !== undefined && containsPath(disk.realPath(memberDir), realWalDir));
   const keepsMemberDir =
     (isDedicated ? holdsWalDir : isLinkOrMount(disk, walDir)) ||
     isLinkOrMount(disk, memberDir) ||
@@ -153,8 +154,4 @@ function isLinkOrMount(disk: Disk, path: string): boolean {
   if (!disk.exists(path)) return false;
   const parent = disk.realPath(dirname(path));
   return disk.realPath(path) !== join(parent, basename(path)) || disk.stat(path).device !== disk.stat(parent).device;
-}
-
-function isInside(path: string, directory: string): boolean {
-  return (path + sep).startsWith(directory + sep);
 }

@@ -1,6 +1,7 @@
 /** The checks of `--quorate-auto-join` and the flags that depend on it. */
-import { join, relative, resolve } from "node:path";
+import { join, resolve } from "node:path";
 import { messageOf } from "../../base/errors.ts";
+import { containsPath } from "../../base/file-path.ts";
 import { ipVersion } from "../../base/ip.ts";
 import { type NamedUrls, parseUrlsMap } from "../../membership/peer-urls.ts";
 import { rejectDuplicateUrls } from "../../server/bootstrap/initial-cluster.ts";
@@ -78,8 +79,7 @@ function checkPeerTls(values: FlagValues): void {
 function checkWalDir({ "wal-dir": walDir, "data-dir": dataDir }: FlagValues): void {
   const member = join(dataDir, "member");
   if (walDir === "" || resolve(walDir) === resolve(member, "wal")) return;
-  const contains = (parent: string, path: string): boolean => !/^\.\.(?:[/\\]|$)/.test(relative(parent, path));
-  if (contains(walDir, member) || contains(member, walDir)) {
+  if (containsPath(walDir, member) || containsPath(member, walDir)) {
     throw new Error(`${flag} needs a --wal-dir that neither contains ${member} nor lies in it`);
   }
 }

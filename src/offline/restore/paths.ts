@@ -1,7 +1,7 @@
 /** Resolves and validates the staging and final paths of a restore. */
-import { basename, dirname, join, relative, resolve, sep } from "node:path";
+import { basename, dirname, join, relative, resolve } from "node:path";
 import { quote } from "../../base/quote.ts";
-import { normalizeFilePath } from "../../base/file-path.ts";
+import { containsPath, normalizeFilePath } from "../../base/file-path.ts";
 import { type Disk, isLockSocket } from "../../platform/disk.ts";
 import { unfinishedMember, unfinishedWalDir } from "../../server/bootstrap/interrupted-restore.ts";
 
@@ -35,7 +35,7 @@ function pathsOf(given: GivenPaths): RestorePaths {
   const member = join(dataDir, "member");
   const memberDir = join(dataDir, unfinishedMember);
   const walDir = normalizeFilePath(given.walDir ?? join(member, "wal"));
-  const isWalSeparate = !contains(member, walDir);
+  const isWalSeparate = !containsPath(member, walDir);
   const newWalDir = isWalSeparate ? unfinishedWalDir(walDir) : join(memberDir, relative(member, walDir));
   return { dataDir, walDir, memberDir, newWalDir, isWalSeparate };
 }
@@ -51,7 +51,7 @@ function isDataDirFree(disk: Disk, { dataDir, memberDir, newWalDir }: RestorePat
 
 function checkWalDir(disk: Disk, { dataDir, walDir }: RestorePaths, givenPath: string): void {
   if (disk.exists(walDir)) throw new Error(`wal-dir ${quote(givenPath)} exists`);
-  if (contains(walDir, join(dataDir, "member", "snap"))) {
+  if (containsPath(walDir, join(dataDir, "member", "snap"))) {
     throw new Error(`wal-dir ${quote(givenPath)} would contain the database; the WAL needs a separate directory`);
   }
   const parent = dirname(walDir);
@@ -59,9 +59,4 @@ function checkWalDir(disk: Disk, { dataDir, walDir }: RestorePaths, givenPath: s
   if (!disk.stat(parent).isDirectory) throw new Error(`mkdir ${givenPath}: not a directory`);
   // `exists` is false for a dangling symlink, but mkdir would still fail on it.
   if (disk.list(parent).includes(basename(walDir))) throw new Error(`mkdir ${givenPath}: file exists`);
-}
-
-/** Whether `path` is `directory`, or below it. */
-function contains(directory: string, path: string): boolean {
-  return relative(directory, path).split(sep)[0] !== "..";
 }

@@ -1,6 +1,7 @@
 /** The owners that a process running as root gives to the files that it creates. See `Disk.inheritOwner`. */
 import * as fs from "node:fs";
-import { resolve, sep } from "node:path";
+import { resolve } from "node:path";
+import { containsPath } from "../../base/file-path.ts";
 import { blocking, hasCode } from "./disk-calls.ts";
 import { filterMayKill, probeFilter } from "./system-call-filter.ts";
 
@@ -16,7 +17,7 @@ export class InheritedOwners {
   add(model: string, roots: readonly string[]): () => void {
     if (process.geteuid?.() !== 0) return () => undefined;
     const { uid, gid } = blocking(model, () => fs.statSync(model));
-    const rule = { owner: { uid, gid }, roots: roots.map((root) => resolve(root) + sep) };
+    const rule = { owner: { uid, gid }, roots: roots.map((root) => resolve(root)) };
     if (uid !== 0) probeFilter("chown");
     if (uid !== 0 && !filterMayKill("chown")) this.#rules.add(rule);
     return () => void this.#rules.delete(rule);
@@ -25,8 +26,7 @@ export class InheritedOwners {
   /** The owner for a new path below a root, or for a new ancestor directory of a root. */
   of(path: string): Owner | undefined {
     if (this.#rules.size === 0) return undefined;
-    const prefix = resolve(path) + sep;
-    const matches = (root: string): boolean => prefix.startsWith(root) || root.startsWith(prefix);
+    const matches = (root: string): boolean => containsPath(root, path) || containsPath(path, root);
     return [...this.#rules].find(({ roots }) => roots.some(matches))?.owner;
   }
 }
