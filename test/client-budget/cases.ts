@@ -1,24 +1,11 @@
-/** The cases that the tests name, and those that are known to violate a guarantee. */
+/** The cases that the tests name, and what they expect of a case. */
 import { expect, test } from "vitest";
+import { expectedFailureOf, expectedFailures, unexpectedIn } from "./expected-failures.ts";
 import { mutations } from "./mutations.ts";
-import { drawPlan, smallestBudgetMiB } from "./plan.ts";
+import { smallestBudgetMiB } from "./plan.ts";
 import { type Case, runCase } from "./run.ts";
 
-/**
- * Complete for seeds 1 to 120 at the smallest budget. A case must violate exactly these guarantees, so it also fails once it is fixed.
- * docs/operations/memory.md states the effects.
- */
-export const expectedFailures: readonly (Case & { readonly violations: readonly string[] })[] = [
-  // The renewal follows its client's puts, which wait until slow clients have sent theirs. It takes 11.5 s.
-  { seed: 39, violations: ["progress: a proxied client's renewal took over 9978 ms"] },
-  // Only evictions end an overload that the proxy spreads over 50 connections. It takes 13 s.
-  { seed: 442, violations: ["progress: a proxied client's renewal took over 5000 ms"] },
-  // The put waits for the turns of 93 and of 1,600 connections of a proxy.
-  { seed: 118, violations: ["progress: the bystander's large put waited while the budget had room"] },
-  { seed: 82, violations: ["progress: the bystander's medium put waited while the budget had room"] },
-  // A direct client has the address of a deadlocked one, so its puts are admitted without room.
-  { seed: 424, hasOneHost: true, violations: ["eviction: a slow client's medium put failed"] },
-];
+export const failingCases: readonly Case[] = expectedFailures.flatMap(({ examples }) => examples);
 
 /** Each must pass with all rules. */
 export const mutatedCases: readonly Case[] = [...new Map(mutations.map((each) => [nameOf(each), each])).values()];
@@ -26,15 +13,27 @@ export const mutatedCases: readonly Case[] = [...new Map(mutations.map((each) =>
 /** The budget at a limit of 4 GiB. These plans are affordable because their clients transfer little. */
 export const largeCases: readonly Case[] = [1, 4, 7, 75, 3].map((seed) => ({ seed, budgetMiB: 1024 }));
 
-export function testCases(cases: readonly Case[]): void {
-  test.each(cases.map((each) => [nameOf(each), each] as const))(
-    "%s violates only what is listed",
-    async (name, each) => {
-      const { violations = [] } = expectedFailures.find((failure) => nameOf(failure) === name) ?? {};
-      const plan = drawPlan(each.seed, each.budgetMiB ?? smallestBudgetMiB);
-      expect(await runCase(each), JSON.stringify(plan)).toEqual(violations);
-    },
-  );
+/** An example must show its expected failure, and another named case must violate nothing. */
+export function testNamedCases(cases: readonly Case[]): void {
+  test.each(withNames(cases))("%s violates only what is listed", async (name, each) => {
+    const listed = expectedFailures.filter(({ examples }) => examples.map(nameOf).includes(name));
+    const history = await runCase(each);
+    const found = history.violations.map(
+      (violation) => expectedFailureOf(violation, history)?.reason ?? violation.text,
+    );
+    expect([...new Set(found)], JSON.stringify(history.plan)).toEqual(listed.map(({ reason }) => reason));
+  });
+}
+
+export function testDrawnCases(cases: readonly Case[]): void {
+  test.each(withNames(cases))("%s shows only expected failures", async (_, each) => {
+    const history = await runCase(each);
+    expect(unexpectedIn(history), JSON.stringify(history.plan)).toEqual([]);
+  });
+}
+
+function withNames(cases: readonly Case[]): (readonly [string, Case])[] {
+  return cases.map((each) => [nameOf(each), each]);
 }
 
 function nameOf({ seed, budgetMiB = smallestBudgetMiB, hasOneHost = false }: Case): string {

@@ -9,15 +9,15 @@ export const ceilingBytes = ({ budgetBytes }: Plan): number => budgetBytes + Mat
 export const roomBytes = ({ budgetBytes }: Plan): number => (5 / 8) * budgetBytes;
 /** Above this, a paused client may lose what it holds without a grant. */
 export const criticalBytes = ({ budgetBytes }: Plan): number => (7 / 8) * budgetBytes;
-const stepBytes = ({ budgetBytes }: Plan): number => Math.min(budgetBytes / 8, 16 * MiB);
+export const stepBytes = ({ budgetBytes }: Plan): number => Math.min(budgetBytes / 8, 16 * MiB);
 /** For a call that waits only for its own transfer. */
 export const immediateMs = 200;
 /** For how long slow clients hold up a queue, for each step that they take. */
-const stepMs = 500;
+export const stepMs = 500;
 /** For a call that waits while the budget has room. */
 const promptMs = 2000;
 /** A stalled call is evicted after this long. */
-const callStallMs = 10_000;
+export const callStallMs = 10_000;
 
 export const neverResumes = ({ kind }: Group): boolean => kind === "frozen" || kind === "abandoning";
 const isStopped = ({ kind }: Group): boolean => kind === "frozen" || kind === "paused";
@@ -38,8 +38,9 @@ export function mayFail(plan: Plan, group: Group): boolean {
   return neverResumes(group) || (group.kind === "paused" && group.operation === "watch");
 }
 
-/** While there is room, a queue grants a step every 0.2 s, to one connection after the other. */
-const turnsMs = (plan: Plan, groups: readonly Group[]): number => (200 * totalBytes(groups)) / stepBytes(plan);
+/** While there is room, a queue grants a step this often, to one connection after the other. */
+export const quickStepMs = 200;
+const turnsMs = (plan: Plan, groups: readonly Group[]): number => (quickStepMs * totalBytes(groups)) / stepBytes(plan);
 
 /** Once these clients run, each call takes a tick per window, as over a distance. */
 const readsInRoundTrips = ({ kind, operation, size, clients, conduct }: Group): boolean =>
@@ -55,8 +56,11 @@ const endsWithinSteps = (group: Group): boolean =>
   (group.kind === "slow" && ["get", "stream"].includes(group.operation) && group.size === "medium") ||
   readsInRoundTrips(group);
 
+/** The budget has room for five steps. */
+export const fillMs = 5 * stepMs;
+
 export function withRoomMs(plan: Plan): number {
-  return 5 * stepMs + turnsMs(plan, plan.groups.filter(endsWithinSteps));
+  return fillMs + turnsMs(plan, plan.groups.filter(endsWithinSteps));
 }
 
 /** The response needs no grant, or has left it for a socket buffer. */
@@ -76,7 +80,7 @@ const leavesRoomForEvents = ({ budgetBytes }: Plan, group: Group): boolean =>
   (group.operation === "watch" && neverResumes(group) && bytesOf(group) < 1.2 * budgetBytes);
 
 /** With one step of grants, they reach the level at which every request waits. */
-const fillsWithFirstWindows = (plan: Plan, group: Group): boolean =>
+export const fillsWithFirstWindows = (plan: Plan, group: Group): boolean =>
   isStopped(group) && firstWindowBytes(group) >= (3 / 4) * plan.budgetBytes - stepBytes(plan);
 
 /** The longest that a call of another client may take, whatever the budget holds. */

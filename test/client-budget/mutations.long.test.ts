@@ -22,7 +22,10 @@ test.each(mutations.filter((_, index) => !isSample || index % 2 === 0))(
           path === mutatedPath ? { contents: parts.join(to), loader: "ts" } : undefined,
         ),
     };
-    const contents = `import { runCase } from "./run.ts"; runCase(${JSON.stringify(failing)}).then((found) => console.log(found.join("\\n")));`;
+    const contents = `
+      import { unexpectedIn } from "./expected-failures.ts";
+      import { runCase } from "./run.ts";
+      runCase(${JSON.stringify(failing)}).then((history) => console.log(unexpectedIn(history).join("\\n")));`;
     const outfile = join(folder, "model.cjs");
     const stdin = { contents, resolveDir: import.meta.dirname };
     await build({ stdin, outfile, bundle: true, platform: "node", plugins: [mutate], logLevel: "error" });
