@@ -14,6 +14,8 @@ export interface ProbeResult {
   readonly buffers: number;
   /** What Node.js, OpenSSL and V8 have allocated with malloc, without the buffers. */
   readonly native: number;
+  /** The part of `native` in C++ arrays of 16 KiB or more, which are mostly the buffers of TLS sockets. */
+  readonly arrays: number;
   readonly delayP99: number;
   readonly delayMax: number;
   readonly requestSequence: number;
@@ -33,7 +35,7 @@ function install(addonPath: string): void {
   const counters = new OldCounters();
   counters.install(age, oldCountersMax);
   advanceMonotonicClock(age.monotonicMs);
-  const mallocInUse = createRequire(import.meta.url)(addonPath) as () => number;
+  const malloc = createRequire(import.meta.url)(addonPath) as Record<"inUse" | "inLargeArrays", () => number>;
   setFlagsFromString("--expose-gc");
   const collect = runInNewContext("gc") as () => void;
   const delay = monitorEventLoopDelay({ resolution: 10 });
@@ -44,7 +46,8 @@ function install(addonPath: string): void {
     // Another thread frees the dead buffers. The second collection waits for it.
     collect();
     const buffers = process.memoryUsage().arrayBuffers;
-    const native = mallocInUse() - buffers;
+    const native = malloc.inUse() - buffers;
+    const arrays = malloc.inLargeArrays();
     const heap = getHeapSpaceStatistics()
       .filter((space) => !/code|trusted/.test(space.space_name))
       .reduce((sum, space) => sum + space.space_used_size, 0);
@@ -53,6 +56,7 @@ function install(addonPath: string): void {
       heap,
       buffers,
       native,
+      arrays,
       ...delays,
       ...counters.reached,
       monotonicMs: performance.now(),

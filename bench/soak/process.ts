@@ -66,6 +66,7 @@ export class SoakProcess {
       ...inheritedEnv,
       GOMEMLIMIT: `${config.limitMiB}MiB`,
       QUORATE_SOAK_ADDON: config.addon,
+      LD_PRELOAD: config.addon,
     };
     const options = { flags, env, port: Number(new URL(url).port), peerUrl: "", logFile, ipc: true };
     this.#spawn = () => ServerProcess.spawn({ command: process.execPath, ...options });

@@ -1,5 +1,5 @@
 /** Prints the samples of a soak run and evaluates their growth. */
-import { growthOf, peerNoiseBytes, periods } from "./leak.ts";
+import { growthByPart, periods } from "./leak.ts";
 import type { Measured } from "./load.ts";
 import type { ProcessSample, SoakProcess } from "./process.ts";
 import { growsBeyond, trendOf, type GrowthLimit } from "./trend.ts";
@@ -32,7 +32,7 @@ export function printRow(row: Row, processes: readonly SoakProcess[]): void {
     const cells = [
       number === 0 ? (row.hours * 60).toFixed(2) : "",
       processes[number].name,
-      ...[sample.anonymous, sample.heap, sample.buffers, sample.native].map(mebibytes),
+      ...[sample.anonymous, sample.heap, sample.buffers, sample.native, sample.arrays].map(mebibytes),
       String(sample.descriptors),
       ...[sample.delayP99, sample.delayMax].map((ms) => ms.toFixed(0)),
       mebibytes(sample.databaseBytes),
@@ -57,6 +57,7 @@ const columns = [
   "heap",
   "buffers",
   "native",
+  "arrays",
   "fds",
   "lag p99",
   "lag max",
@@ -93,13 +94,9 @@ export function checkLiveMemory(rows: readonly Row[], processes: readonly SoakPr
   // The first member and the proxy. The page caches of the others refill for minutes after each defragmentation.
   for (const number of [0, processes.length - 1]) {
     const { name } = processes[number];
-    for (const part of ["heap", "buffers", "native"] as const) {
-      const samples = evaluated.map((row, index) => ({
-        operations: counts[index],
-        bytes: row.processes[number][part],
-      }));
-      const hasPeers = number === 0 && processes.length > 2;
-      const { growth, noise, limit, isLeak } = growthOf(samples, part === "native" && hasPeers ? peerNoiseBytes : 0);
+    const samples = evaluated.map((row, index) => ({ operations: counts[index], ...row.processes[number] }));
+    const hasPeers = number === 0 && processes.length > 2;
+    for (const [part, { growth, noise, limit, isLeak }] of Object.entries(growthByPart(samples, hasPeers))) {
       const cells = [growth, noise, limit].map((figure) => figure.toFixed(2).padStart(12));
       console.log(`${`${name} ${part}`.padEnd(26)}${cells.join("")}${isLeak ? "  GROWS" : ""}`);
       if (isLeak) leaks.push(`${name} ${part} memory`);
