@@ -10,15 +10,19 @@ interface ByteRange {
   readonly end: number;
 }
 
+export interface LocatedFile {
+  readonly file: DiskFile;
+  readonly path: string;
+  /** Bytes that identify the current state of the file. If they change meanwhile, the result is `unknown`. */
+  readonly sample: ByteRange;
+  /** Permits the result `remounted`. Nothing is then read from the other device, so its cache does not become stale. */
+  readonly reportsRemount?: boolean;
+}
+
 export class DisplacedFileError extends DiskError {
   constructor(path: string) {
     super("ESTALE", path, `${path} was moved, deleted or replaced while the member was running`);
   }
-}
-
-/** Whether a restart may open another file. */
-export function hasLeftPath(location: FileLocation): boolean {
-  return location === "displaced" || location === "remounted";
 }
 
 /** Whether a write failed because its file or directory is no longer at its path. */
@@ -30,16 +34,18 @@ export function isDisplacement(error: unknown): error is DiskError {
  * Some network and FUSE file systems have unstable inode numbers. Another inode at the path therefore proves nothing, unless
  * the open file is deleted or the contents differ.
  *
- * @param sample - bytes that identify the current state of the file. If they change meanwhile, the result is `unknown`.
  * @throws {DiskError}
  */
-export async function locateFile(disk: Disk, file: DiskFile, path: string, sample: ByteRange): Promise<FileLocation> {
+export async function locateFile(
+  disk: Disk,
+  { file, path, sample, reportsRemount = false }: LocatedFile,
+): Promise<FileLocation> {
   const status = await file.linkStatus(path, true);
   if (status === "only" || status === "shared") return "inPlace";
   if (status === "deleted" || (await disk.statAsync(path)) === undefined) return "displaced";
   const named = await disk.openAsync(path, "read");
   try {
-    if ((await named.statAsync()).device !== (await file.statAsync()).device) return "remounted";
+    if (reportsRemount && (await named.statAsync()).device !== (await file.statAsync()).device) return "remounted";
     const own = await readRange(file, sample);
     if (equalBytes(own, await readRange(named, sample))) return "unknown";
     return equalBytes(own, await readRange(file, sample)) ? "displaced" : "unknown";
@@ -55,11 +61,11 @@ export async function locateFile(disk: Disk, file: DiskFile, path: string, sampl
  */
 export async function locateFileInUse(
   disk: Disk,
-  target: { readonly file: DiskFile; readonly path: string; readonly sample: ByteRange },
+  target: LocatedFile,
   isCurrent: () => boolean,
 ): Promise<FileLocation> {
   try {
-    const location = await locateFile(disk, target.file, target.path, target.sample);
+    const location = await locateFile(disk, target);
     return isCurrent() ? location : "unknown";
   } catch (error) {
     if (error instanceof DiskError || !isCurrent()) return "unknown";

@@ -29,6 +29,8 @@ export async function reopenIfSame(
   const probe = new Uint8Array(Float64Array.of(clock.now(), clock.monotonic()).buffer);
   const [found, zeros] = [new Uint8Array(PROBE_BYTES), new Uint8Array(PROBE_BYTES)];
   let reopened: DiskFile | undefined;
+  // An overlay copies a file when it is first opened for writing, and that copy must not contain the probe.
+  await (await disk.openAsync(path, "write")).closeAsync();
   try {
     try {
       await writeDurably(file, probe, probeAt);

@@ -55,6 +55,13 @@ function unmount(): () => void {
   };
 }
 
+/** The member is suspended before the files return. */
+async function remountSlowly(): Promise<void> {
+  const mount = unmount();
+  await fleet.advance(3_050);
+  mount();
+}
+
 async function expectNoLostWrite(what = ""): Promise<void> {
   await fleet.run(fleet.restart(machine.name));
   await fleet.advance(500);
@@ -74,6 +81,14 @@ async function expectResumed(): Promise<void> {
   expect(await fleet.run(disk.tryLockDirectory("/etcd"))).toBeUndefined();
   expect(await fleet.run(disk.tryLockDirectory(disk.exists("/wal") ? "/wal" : walDir))).toBeUndefined();
   expect((disk.drive.find(database) as FileInode).lock).toBeDefined();
+  fleet.kill(machine.name, "powerFailed");
+  await expectNoLostWrite();
+}
+
+async function expectUninterrupted(): Promise<void> {
+  await fleet.advance(3_000);
+  await fleet.run(write());
+  expect(machine.hasLogged("no longer in its data directory")).toBe(false);
   fleet.kill(machine.name, "powerFailed");
   await expectNoLostWrite();
 }
@@ -107,7 +122,8 @@ test.each(Array.from({ length: fullOr(16, 4) }, (_, seed) => seed))(
     for (let round = 0; round < 3; round++) {
       await work(random.below(1_000));
       const mount = unmount();
-      await work([0, 300, 3_000][random.below(3)]);
+      // After a short absence the member may stay on the old mount, so only a long one lets the test check the locks.
+      await work(round === 2 ? 3_000 : [0, 300, 3_000][random.below(3)]);
       mount();
       await work(random.below(4_000));
     }
@@ -130,7 +146,7 @@ test.each(["follows a remount before the check", "happens while the volume is un
     await fleet.run(write(value));
     await fleet.advance(3_000);
     mount?.();
-    if (!isUnmounted) return expectResumed();
+    if (!isUnmounted) return expectUninterrupted();
     await expectSuspended();
     expect(machine.hasLogged("It resumes")).toBe(false);
     fleet.kill(machine.name, "powerFailed");
@@ -154,7 +170,9 @@ test.each(copies)(
     directory.current.set(name, copy.current.get(name)!);
     const files = [database, segment.replace(walDir, "/wal")].filter((file) => file.startsWith(path));
     const inodes = files.map((file) => drive.find(file) as FileInode);
-    await fleet.advance(1_100);
+    // An exact copy differs from the open files after the next write.
+    if (unmountedMs === 0) await fleet.run(put(member(), "unsaved", ""));
+    await fleet.advance(1_200);
     if (path !== "/wal") await expect(fleet.run(member().backend.defragment())).rejects.toThrow("was replaced");
     await expectSuspended();
     expect(files.map((file) => drive.find(file))).toEqual(inodes);
@@ -182,9 +200,7 @@ const intruders: Record<string, () => Promise<unknown>> = {
 
 test.each(Object.keys(intruders))("a member does not resume if another process %s", async (intruder) => {
   await bootstrap();
-  const mount = unmount();
-  await fleet.advance(3_050);
-  mount();
+  await remountSlowly();
   await fleet.run(intruders[intruder]());
   await expectSuspended();
 });
@@ -193,10 +209,36 @@ test("a member resumes if the mounts share the lock on the database", async () =
   await bootstrap();
   const file = machine.drive.find(database) as FileInode;
   const { lock } = file;
-  machine.drive.remount();
+  await remountSlowly();
   file.lock = lock;
   await expectResumed();
 });
+
+test("a member resumes after another process has held the database for a while", async () => {
+  await bootstrap();
+  await remountSlowly();
+  const other = fleet.diskOf(machine.name).open(database, "write");
+  expect(await fleet.run(other.tryLock())).toBe(true);
+  await fleet.advance(4_000);
+  other.close();
+  await expectResumed();
+});
+
+test.each(["write", "sync"])(
+  "a remount during each %s of a cut or a defragmentation interrupts nothing",
+  async (kind) => {
+    await bootstrap(1, ["--snapshot-count=1000"]);
+    const value = "x".repeat(1_400_000);
+    for (let count = 0; count < 45; count++) await fleet.run(write(value));
+    const { drive } = machine;
+    drive.fault = (operation) => void (operation === kind && drive.device++);
+    await fleet.run(write(value));
+    await fleet.run(member().backend.defragment());
+    drive.fault = undefined;
+    expect([machine.hasLogged("created a new WAL segment"), drive.device > 2]).toEqual([true, true]);
+    await expectUninterrupted();
+  },
+);
 
 test.each(["a power failure", "an error"])("%s at any step of the proof loses nothing", async (fault) => {
   let operation = 1;
@@ -204,7 +246,7 @@ test.each(["a power failure", "an error"])("%s at any step of the proof loses no
     await bootstrap();
     const { drive } = machine;
     let count = 0;
-    drive.remount();
+    await remountSlowly();
     drive.fault = (_, path) => {
       if (machine.hasLogged("are back") || ++count !== operation) return;
       if (fault === "an error") throw new DiskError("EIO", path, "input/output error");

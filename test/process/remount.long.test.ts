@@ -67,6 +67,7 @@ test.each([
 ])("with $name, the member resumes, stays exclusive, and no longer needs the old mount", async ({ options }) => {
   await start(options);
   unmount();
+  await logs("no longer in its data directory");
   await mount(options);
   const keys = Array.from({ length: 40 }, (_, number) => `key-${number}`);
   for (const key of keys.slice(0, 20)) await write(key, value);

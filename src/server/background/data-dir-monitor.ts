@@ -14,7 +14,7 @@
  * if hashing or defragmentation cannot read the database. This member then only becomes unhealthy.
  */
 import { DiskError } from "../../platform/disk.ts";
-import { DisplacedFileError, type FileLocation, hasLeftPath } from "../../platform/file-location.ts";
+import { DisplacedFileError, type FileLocation } from "../../platform/file-location.ts";
 import type { Logger } from "../../platform/logger.ts";
 import { notSameFile } from "../../platform/remount.ts";
 import { type DataDirProblem, dataDirProblems } from "../../wire/data-dir-problems.ts";
@@ -95,17 +95,19 @@ export class DataDirMonitor implements DataDirStatus {
 
   async #check(): Promise<FileLocation> {
     const { wal, locateDatabase, dirs } = this.#base.bootstrapped;
-    const segment = await wal.locate();
-    const database = await locateDatabase();
-    if (hasLeftPath(segment)) this.#suspend(new DisplacedFileError(dirs.walDir));
-    else if (hasLeftPath(database)) this.#suspend(new DisplacedFileError(dirs.backendPath));
+    // A remount alone suspends no member: as in etcd, it keeps using its open files.
+    const isSuspended = this.#displacement !== undefined;
+    const segment = await wal.locate(isSuspended);
+    const database = await locateDatabase(isSuspended);
+    if (segment === "displaced") this.#suspend(new DisplacedFileError(dirs.walDir));
+    else if (database === "displaced") this.#suspend(new DisplacedFileError(dirs.backendPath));
     const locations = [segment, database];
     if (locations.includes("remounted") && !locations.includes("displaced")) void this.#followRemount();
     const isInPlace = segment === "inPlace" && database === "inPlace";
     if (isInPlace) this.#resume();
     const displacement = this.#displacement;
     if (displacement === undefined) return isInPlace ? "inPlace" : "unknown";
-    const isInconclusive = !isInPlace && !locations.some(hasLeftPath);
+    const isInconclusive = !isInPlace && locations.every((each) => each === "inPlace" || each === "unknown");
     displacement.inconclusiveChecks = isInconclusive ? displacement.inconclusiveChecks + 1 : 0;
     if (displacement.inconclusiveChecks === INCONCLUSIVE_CHECKS_MAX)
       this.#adviseRestart(notSameFile(dirs.memberDir, "holds a copy of the open files, or they cannot be accessed"));

@@ -9,7 +9,7 @@ import { dirname, join } from "node:path";
 import { formatDuration } from "../../base/duration.ts";
 import type { Clock, Timer } from "../../platform/clock.ts";
 import { type Disk, DiskError, type DiskFile } from "../../platform/disk.ts";
-import { type FileLocation, hasLeftPath, locateFile, locateFileInUse } from "../../platform/file-location.ts";
+import { type FileLocation, locateFile, locateFileInUse } from "../../platform/file-location.ts";
 import type { Logger } from "../../platform/logger.ts";
 import { RemountableLock } from "../../platform/remountable-lock.ts";
 import { sleep } from "../../platform/sleep.ts";
@@ -60,6 +60,10 @@ export class DataDirLock implements DatabaseLock {
   #lastMovedAside: string | undefined;
   /** The database on earlier mounts, where upstream etcd may be waiting for it. */
   readonly #onEarlierMounts: DiskFile[] = [];
+  /** A suspended member has found the path on another device, where it may lead to a copy. */
+  #isRemounted = false;
+  /** While this is the database, no lock is held on it, and {@link followRemount} must be repeated. */
+  #closedForRemount: DiskFile | undefined;
   /** Replaced database files that have been unlinked. */
   readonly #unlinked: DiskFile[] = [];
   /** Former databases that must stay intact. They stay locked instead. */
@@ -179,7 +183,7 @@ export class DataDirLock implements DatabaseLock {
   followRemount(reopen: () => Promise<void>): Promise<void> {
     return this.#directory.extend(async () => {
       const previous = this.#database;
-      if (previous === undefined || (await this.locateDatabase()) !== "remounted") return;
+      if (previous === undefined || (await this.locateDatabase(true)) !== "remounted") return;
       const next = await this.#disk.openAsync(this.#path, "write");
       try {
         if (!(await next.tryLock())) await this.#moveSharedLock(previous, next);
@@ -195,12 +199,16 @@ export class DataDirLock implements DatabaseLock {
   }
 
   /** Whether the database is still in the directory. A failed disk call yields `unknown`. */
-  async locateDatabase(): Promise<FileLocation> {
+  async locateDatabase(reportsRemount = false): Promise<FileLocation> {
     const file = this.#database;
     if (file === undefined) return "unknown";
+    if (file === this.#closedForRemount) return "remounted";
     const steps = this.#replacementSteps;
     const isCurrent = (): boolean => file === this.#database && steps === this.#replacementSteps && steps % 2 === 0;
-    return locateFileInUse(this.#disk, { file, path: this.#path, sample: META_PAGES }, isCurrent);
+    const target = { file, path: this.#path, sample: META_PAGES, reportsRemount };
+    const location = await locateFileInUse(this.#disk, target, isCurrent);
+    if (location !== "unknown") this.#isRemounted = location === "remounted";
+    return location;
   }
 
   /**
@@ -241,6 +249,7 @@ export class DataDirLock implements DatabaseLock {
 
   /** A network file system shares flock(2) locks between its mounts, so the holder may be this process. */
   async #moveSharedLock(previous: DiskFile, next: DiskFile): Promise<void> {
+    this.#closedForRemount = previous;
     await previous.closeAsync();
     await this.#closeEarlierMounts();
     // The server learns of a close asynchronously.
@@ -279,7 +288,14 @@ export class DataDirLock implements DatabaseLock {
   async #checkLocation(): Promise<void> {
     const path = this.#path;
     const file = this.#database;
-    if (file === undefined || !hasLeftPath(await locateFile(this.#disk, file, path, META_PAGES))) return;
+    if (file === undefined) return;
+    const location = await locateFile(this.#disk, {
+      file,
+      path,
+      sample: META_PAGES,
+      reportsRemount: this.#isRemounted,
+    });
+    if (location === "inPlace" || location === "unknown") return;
     if ((await this.#disk.statAsync(path)) === undefined) return;
     throw new DiskError("ESTALE", path, `${path} was replaced while the member was running`);
   }

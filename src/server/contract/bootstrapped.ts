@@ -26,7 +26,7 @@ export interface Bootstrapped {
   readonly clusterId: bigint;
   readonly backend: Backend;
   /** Whether the open database is still at {@link DataDir.backendPath}. */
-  readonly locateDatabase: () => Promise<FileLocation>;
+  readonly locateDatabase: (reportsRemount: boolean) => Promise<FileLocation>;
   readonly membership: Membership;
   readonly wal: Wal;
   readonly walMetrics: WalMetrics;

@@ -337,12 +337,9 @@ export class Backend implements BackendReader {
   followRemount(): Promise<void> {
     return this.#changeFile(async () => {
       await this.#commits.beginSwitch();
-      await this.#followRemount().finally(() => this.#commits.endFileChange());
+      const reopen = (): Promise<void> => this.#file.db.reopen(this.#disk, this.#clock, this.#path);
+      await this.#lock.followRemount(reopen).finally(() => this.#commits.endFileChange());
     });
-  }
-
-  #followRemount(): Promise<void> {
-    return this.#lock.followRemount(() => this.#file.db.reopen(this.#disk, this.#clock, this.#path));
   }
 
   /** Serializes file changes: a copy of the old file must never be renamed over a file that has replaced it. */
@@ -396,7 +393,6 @@ export class Backend implements BackendReader {
     if (this.#commits.isPaused) await this.commit();
     await this.#commits.beginSwitch();
     try {
-      await this.#followRemount();
       const options = boltOptions(this.#options, 0);
       const slicer = slicerOf(this.#clock);
       const next = await slicer.run("database open", await loadFile(this.#disk, path, options));

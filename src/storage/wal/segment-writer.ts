@@ -4,13 +4,7 @@ import { equalBytes } from "../../base/bytes.ts";
 import { formatDuration } from "../../base/duration.ts";
 import { type Failpoint, failpointsOff } from "../../base/failpoints.ts";
 import type { Disk, DiskFile, DurableWrite } from "../../platform/disk.ts";
-import {
-  DisplacedFileError,
-  type FileLocation,
-  hasLeftPath,
-  locateFileInUse,
-  readRange,
-} from "../../platform/file-location.ts";
+import { DisplacedFileError, type FileLocation, locateFileInUse, readRange } from "../../platform/file-location.ts";
 import { notSameFile, PROBE_BYTES, reopenIfSame } from "../../platform/remount.ts";
 import { type SegmentName, TEMPORARY_NAME } from "./segment.ts";
 import type { WalOptions } from "./wal-options.ts";
@@ -79,11 +73,15 @@ export class SegmentWriter {
   }
 
   /** Whether the current segment is still in the directory. */
-  async locate(): Promise<FileLocation> {
+  async locate(reportsRemount = false): Promise<FileLocation> {
     const path = this.#finalPath;
     if (path === undefined) return "unknown";
     const sample = { start: Math.max(0, this.#offset - SAMPLE_SIZE), end: this.#offset };
-    return locateFileInUse(this.#disk, { file: this.#file, path, sample }, () => path === this.#finalPath);
+    return locateFileInUse(
+      this.#disk,
+      { file: this.#file, path, sample, reportsRemount },
+      () => path === this.#finalPath,
+    );
   }
 
   /** Continues the segment on a new mount. No write may run meanwhile. @throws {DiskError} unless it is the same, unchanged file. */
@@ -168,7 +166,7 @@ export class SegmentWriter {
   /** Opens the next segment under its temporary name. */
   async #beginSegment(): Promise<void> {
     // The directory may hold a restored member by now.
-    if (hasLeftPath(await this.locate())) throw new DisplacedFileError(this.#directory);
+    if ((await this.locate()) === "displaced") throw new DisplacedFileError(this.#directory);
     await this.close();
     this.#file = await this.#disk.openAsync(join(this.#directory, TEMPORARY_NAME), "create");
     // A crash may have left records in the file.

@@ -252,8 +252,8 @@ export class Wal {
   }
 
   /** Whether the open segment is still in the directory. A failed disk call yields `unknown`. */
-  locate(): Promise<FileLocation> {
-    return this.#writer.locate();
+  locate(reportsRemount = false): Promise<FileLocation> {
+    return this.#writer.locate(reportsRemount);
   }
 
   /**
@@ -263,10 +263,12 @@ export class Wal {
    */
   async followRemount(): Promise<void> {
     while (!this.#isIdle()) await new Promise<void>((resolve) => this.#idleWaiters.push(resolve));
-    if (this.#isClosed || this.#failure !== undefined) return;
+    if (this.#isClosed) return;
+    if (this.#failure !== undefined) throw this.#failure;
     this.#isFlushing = true;
     try {
-      await this.#followRemount();
+      const reopen = (): Promise<void> => this.#writer.reopen();
+      if ((await this.locate(true)) === "remounted") await (this.#lock?.extend(reopen) ?? reopen());
     } finally {
       this.#isFlushing = false;
       this.#schedule();
@@ -291,12 +293,6 @@ export class Wal {
     });
     await this.#writer.close();
     this.#lock?.release();
-  }
-
-  async #followRemount(): Promise<void> {
-    if ((await this.#writer.locate()) !== "remounted") return;
-    const reopen = (): Promise<void> => this.#writer.reopen();
-    await (this.#lock?.extend(reopen) ?? reopen());
   }
 
   #checkEntries(entries: readonly Entry[]): void {
@@ -371,8 +367,6 @@ export class Wal {
       }
       const batch = this.#sealed[0];
       try {
-        // The next segment is created by path. If this fails, the cut reports the displacement.
-        if (batch.isLast) await this.#followRemount().catch(unlessDiskError);
         await this.#writer.write(batch);
       } catch (error) {
         this.#fail(error as Error);
@@ -418,10 +412,6 @@ interface Tail {
   readonly offset: number;
   readonly crc: number;
   readonly lastIndex: number;
-}
-
-function unlessDiskError(error: unknown): void {
-  if (!(error instanceof DiskError)) throw error;
 }
 
 function emptyBatch(): Batch {
