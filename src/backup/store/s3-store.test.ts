@@ -208,6 +208,8 @@ describe.each<[string, Respond, "has an ETag"?]>([
   ["plain text", ok("OK")],
   ["an error with status 200", ok(`${declaration}\n ${failed}`)],
   ["an error with status 200 and a final newline", ok(`${failed}\r\n`)],
+  ["an error with status 200 and a final comment", ok(`${failed}\n<!-- gateway -->`)],
+  ["an error with status 200 that lacks its end", ok(failed.replace("</Error>", ""))],
   ["a gateway's timeout", (response) => response.writeHead(504).end()],
   ["a body that is cut short", cutShort],
   ["no response", lostResponse],
@@ -241,6 +243,17 @@ test("a read that fails temporarily is repeated without another upload", async (
   const reads = [s3Error(503, "SlowDown"), stored];
   const read: Respond = (response, request) => reads.shift()!(response, request);
   expect(await uploadInParts([ok(result("")), noSuchUpload], read)).toBe("POST PUT PUT C GET C GET");
+});
+
+test("a read that is cut short continues at its position", async () => {
+  const read: Respond = (response, { headers }) => {
+    const start = Number(/\d+/.exec(headers.range ?? "0")![0]);
+    const rest = large.subarray(start);
+    response.writeHead(206, { "content-length": rest.length, "content-range": `bytes ${start}-` });
+    if (start > 0) response.end(rest);
+    else response.write(rest.subarray(0, large.length / 2), () => response.destroy());
+  };
+  expect(await uploadInParts([ok(result(""))], read)).toBe("POST PUT PUT C GET GET");
 });
 
 test("a denied completion is reported as such", async () => {

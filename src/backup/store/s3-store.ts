@@ -241,11 +241,11 @@ class S3Store implements ObjectStore {
     throw this.#connection.failure("write", key, failure);
   }
 
-  /** Whether the stored object equals `body`. Undefined if the store does not permit the read. */
-  async #holds(key: string, body: ObjectBody, signal: AbortSignal | undefined): Promise<boolean | undefined> {
-    let position = 0;
+  /** Whether the stored object equals `body` from `start` on. Undefined if the store does not permit the read. */
+  async #holds(key: string, body: ObjectBody, signal?: AbortSignal, start = 0): Promise<boolean | undefined> {
+    let position = start;
     try {
-      for await (const chunk of this.get(key, signal)) {
+      for await (const chunk of this.getFrom(key, start, signal)) {
         if (position + chunk.length > body.size) return false;
         if (Buffer.compare(chunk, await body.read(position, chunk.length)) !== 0) return false;
         position += chunk.length;
@@ -254,6 +254,7 @@ class S3Store implements ObjectStore {
       const { name, isTransient } = error as Error & Partial<Pick<StoreError, "isTransient">>;
       if (name === "MissingObjectError") return false;
       if (isTransient === false) return undefined;
+      if (isTransient === true && position > start) return this.#holds(key, body, signal, position);
       throw error;
     }
     return position === body.size;
@@ -314,7 +315,7 @@ function transient(reason: string): ClassifiedError {
 }
 
 /**
- * The SDK recognizes an error with status 200 only if `</Error>` ends the body. Followed by a newline, it would be parsed
+ * The SDK recognizes an error with status 200 only if `</Error>` ends the body. Followed by anything, it would be parsed
  * as a result, and an error may have a Key and an ETag too.
  */
 function withTrimmedResponse(command: CompleteMultipartUploadCommand): CompleteMultipartUploadCommand {
@@ -322,7 +323,10 @@ function withTrimmedResponse(command: CompleteMultipartUploadCommand): CompleteM
     (next) => async (args) => {
       const result = await next(args);
       const response = result.response as { body: Readable | Uint8Array };
-      response.body = Buffer.from((await text(response.body as Readable)).trim());
+      const body = (await text(response.body as Readable)).trim();
+      const start = body.search(/<Error[\s>]/);
+      const end = body.lastIndexOf("</Error>");
+      response.body = Buffer.from(start < 0 ? body : end < start ? "" : `${body.slice(start, end)}</Error>`);
       return result;
     },
     { step: "deserialize", priority: "low" },
