@@ -1,11 +1,10 @@
 /** One end of a byte stream of the virtual network. */
 import type { Address } from "../address.ts";
 import { type Connection, type ConnectionHandlers, NetworkError } from "../network.ts";
+import type { Bandwidth, OnPart } from "./bandwidth.ts";
 import { ConnectionStream } from "./connection-stream.ts";
 import type { ProcessClock, VirtualInternet } from "./network.ts";
 
-/** As on a real socket, `write` returns false above this limit. */
-const WAITING_BYTES_HIGH = 256 << 10;
 /** TCP keep-alive as in production: the idle time before the first probe, and the duration of the probes. */
 const KEEP_ALIVE_MS = 30_000;
 const KEEP_ALIVE_PROBES_MS = 10_000;
@@ -34,6 +33,7 @@ export class VirtualConnection implements Connection {
   #corked: Uint8Array[] | undefined;
   /** The arrival time of the last chunk sent. Later chunks cannot arrive earlier. */
   #lastArrivalMs = 0;
+  #bandwidth: Bandwidth | undefined;
   #isPaused = false;
   #isFull = false;
   #isEnded = false;
@@ -60,7 +60,7 @@ export class VirtualConnection implements Connection {
     this.waitingBytes += bytes.length;
     if (this.#corked === undefined) this.#send(new Uint8Array(bytes));
     else this.#corked.push(new Uint8Array(bytes));
-    if (this.waitingBytes <= WAITING_BYTES_HIGH) return true;
+    if (this.waitingBytes <= this.#internet.sendBufferBytes) return true;
     this.#isFull = true;
     return false;
   }
@@ -89,17 +89,19 @@ export class VirtualConnection implements Connection {
     if (this.#isEnded || this.#isClosed) return;
     this.uncork();
     this.#isEnded = true;
-    this.#transmit((peer) => {
-      peer.#isPeerEnded = true;
-      peer.#handlers?.end();
-      peer.#closeWhenBothEnded();
-    });
+    this.#enqueue(0, () =>
+      this.#transmit((peer) => {
+        peer.#isPeerEnded = true;
+        peer.#handlers?.end();
+        peer.#closeWhenBothEnded();
+      }),
+    );
     this.#clock.nextIteration(() => this.#closeWhenBothEnded());
   }
 
   destroy(): void {
     if (this.#isClosed) return;
-    this.#sendReset();
+    this.#enqueue(0, () => this.#sendReset());
     this.#isEnded = true;
     this.#clock.nextIteration(() => this.#close(undefined));
   }
@@ -116,6 +118,7 @@ export class VirtualConnection implements Connection {
   /** Called when the process at this end has died. */
   abandon(how: "killed" | "powerFailed"): void {
     if (this.#isClosed) return;
+    this.#bandwidth?.cancel(this);
     if (how === "killed") this.#sendReset();
     else if (this.peer !== undefined) this.peer.#startKeepAlive(this.host);
     this.#isClosed = true;
@@ -135,11 +138,22 @@ export class VirtualConnection implements Connection {
   }
 
   #send(bytes: Uint8Array): void {
-    this.#transmit((peer) => {
-      this.#internet.onArrival?.(this.host, peer.host, bytes);
-      peer.#handlers?.data(bytes);
-      this.#delivered(bytes.length);
+    this.#enqueue(bytes.length, (start, end) => {
+      const part = bytes.subarray(start, end);
+      this.#transmit((peer) => {
+        this.#internet.onArrival?.(this.host, peer.host, part);
+        peer.#handlers?.data(part);
+        this.#delivered(part.length);
+      });
     });
+  }
+
+  /** Passes `size` bytes through the link's bandwidth, after everything written earlier. */
+  #enqueue(size: number, onPart: OnPart): void {
+    if (this.peer === undefined) return;
+    const bandwidth = (this.#bandwidth ??= this.#internet.bandwidth(this.host, this.peer.host));
+    if (bandwidth.isUnlimited) onPart(0, size);
+    else bandwidth.transfer(this, size, (delayMs, callback) => this.#clock.setGlobalTimer(delayMs, callback), onPart);
   }
 
   #delivered(count: number): void {
@@ -163,7 +177,7 @@ export class VirtualConnection implements Connection {
   #arrive(action: () => void): void {
     if (this.#isClosed) {
       // Like TCP, reset a connection that is closed at this end.
-      this.#sendReset();
+      this.#enqueue(0, () => this.#sendReset());
       return;
     }
     this.#clock.run(() => {
@@ -206,6 +220,7 @@ export class VirtualConnection implements Connection {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#inbox = [];
+    if (error !== undefined) this.#bandwidth?.cancel(this);
     this.#internet.remove(this);
     this.#handlers?.closed(error);
   }

@@ -250,6 +250,24 @@ export class VirtualDisk implements Disk {
     await this.after(this.times.syncMs, action);
   }
 
+  /** Transfers the dirty bytes of `file` to the drive. Returns undefined if that takes no time. */
+  writeBack(file: FileInode): Promise<void> | undefined {
+    const { bandwidth } = this.drive;
+    const size = file.dirtyBytes;
+    file.dirtyBytes = 0;
+    if (bandwidth.isUnlimited) return undefined;
+    return new Promise((resolve) => {
+      bandwidth.transfer(
+        file,
+        size,
+        (delayMs, callback) => void this.after(delayMs, callback),
+        (_start, end) => {
+          if (end === size) resolve();
+        },
+      );
+    });
+  }
+
   #beginDirectorySync(path: string): { directory: DirectoryInode; end: number } {
     const directory = this.#find(path);
     if (directory.kind !== "directory") throw failure("ENOTDIR", path);
@@ -338,13 +356,16 @@ class VirtualFile implements DiskFile {
       const file = this.#file();
       const end = file.committed + file.pending.length;
       this.#disk.drive.perform("sync", this.path, () => undefined);
-      return this.#disk.afterSync(() => file.commitTo(end), this.path);
+      const sync = (): Promise<void> => this.#disk.afterSync(() => file.commitTo(end), this.path);
+      return this.#disk.writeBack(file)?.then(sync) ?? sync();
     });
   }
 
   datasyncSync(): void {
     const file = this.#file();
     this.#disk.drive.perform("sync", this.path, () => undefined);
+    // A synchronous call cannot wait in virtual time, but its bytes delay other files.
+    void this.#disk.writeBack(file);
     file.commitTo(file.committed + file.pending.length);
   }
 

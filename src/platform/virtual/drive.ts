@@ -10,10 +10,13 @@
  * which pending changes survive: any subset of a write's 512-byte sectors, and a prefix of the truncations and entry
  * changes, because a journaling file system keeps their order. This is exactly the contract of `Disk`. A real file
  * system may keep more, so code that survives here also survives there.
+ *
+ * Writes go to the page cache, and reads come from it. An fsync transfers the file's dirty bytes at the drive's bandwidth.
  */
 import { posix } from "node:path";
 import { assert } from "../../base/assert.ts";
 import { DiskError } from "../disk.ts";
+import { Bandwidth } from "./bandwidth.ts";
 import { Contents } from "./contents.ts";
 import { SeededRandom } from "./random.ts";
 
@@ -36,6 +39,8 @@ export class FileInode {
   pending: FileChange[] = [];
   /** The number of changes made durable so far. With `pending.length`, it identifies the changes that an fsync covers. */
   committed = 0;
+  /** Bytes written since the last fsync began. */
+  dirtyBytes = 0;
   permissions: number;
   modifiedMs = 0;
   lock: object | undefined;
@@ -49,6 +54,7 @@ export class FileInode {
 
   write(bytes: Uint8Array, position: number): void {
     this.current.write(bytes, position);
+    this.dirtyBytes += bytes.length;
     this.pending.push({ kind: "write", position, bytes: new Uint8Array(bytes) });
   }
 
@@ -80,6 +86,7 @@ export class FileInode {
       else if (outcome === 2) this.#writeSectors(change.bytes, change.position, random);
     }
     this.pending = [];
+    this.dirtyBytes = 0;
     this.current = this.durable;
     this.durable = this.current.clone();
     this.lock = undefined;
@@ -180,6 +187,8 @@ export class VirtualDrive {
   deniedWhileOpen: readonly ("rename" | "remove")[] = [];
   /** The device number of the current mount. */
   device = 0;
+  /** The write bandwidth, which all files share. Unlimited by default. */
+  readonly bandwidth = new Bandwidth();
   readonly root = new DirectoryInode(0o755);
   readonly #random: SeededRandom;
   #crashAt = Infinity;
@@ -200,6 +209,7 @@ export class VirtualDrive {
   crash(): void {
     this.generation += 1;
     this.#crashAt = Infinity;
+    this.bandwidth.cancelAll();
     this.root.crash(this.#random);
     const onCrash = this.#onCrash;
     this.#onCrash = undefined;
@@ -214,6 +224,7 @@ export class VirtualDrive {
     this.generation += 1;
     this.#crashAt = Infinity;
     this.#onCrash = undefined;
+    this.bandwidth.cancelAll();
     unlock(this.root);
   }
 

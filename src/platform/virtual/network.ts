@@ -5,6 +5,7 @@
  * ```text
  *   cut link         data is held, as if retransmitted, until the link heals; in one direction or both
  *   lossy link       data is delayed: lost chunks are retransmitted after 200 ms, 400 ms, ...
+ *   slow link        connections share its bandwidth; chunks arrive in parts, and full senders must wait
  *   reset            both ends get ECONNRESET
  *   process killed   the remote end gets ECONNRESET
  *   power failure    the connection stays half-open until the host restarts and resets it, or keep-alive times out
@@ -16,6 +17,7 @@ import { isIP } from "node:net";
 import { type Address, addressText } from "../address.ts";
 import { type Connection, type ConnectOptions, type Listener, type Network, NetworkError } from "../network.ts";
 import type { Clock } from "../clock.ts";
+import { Bandwidth } from "./bandwidth.ts";
 import { SeededRandom } from "./random.ts";
 import { VirtualConnection } from "./connection.ts";
 import type { VirtualNames } from "./resolver.ts";
@@ -52,12 +54,15 @@ export interface Link {
 export class VirtualInternet {
   /** Default one-way delay of a link, in virtual milliseconds. */
   delayMs = 0.05;
+  /** As on a real socket, `write` returns false while more bytes than this are undelivered. */
+  sendBufferBytes = 256 << 10;
   readonly listeners = new Map<string, VirtualListener>();
   /** The DNS records of this network. */
   readonly names: VirtualNames = { addresses: new Map(), services: new Map() };
   /** Called for every chunk that arrives. */
   onArrival: ((from: string, to: string, bytes: Uint8Array) => void) | undefined;
   readonly #links = new Map<string, Link>();
+  readonly #bandwidths = new Map<string, Bandwidth>();
   readonly #random: SeededRandom;
   readonly #connections = new Set<VirtualConnection>();
   readonly #down = new Set<string>();
@@ -87,6 +92,17 @@ export class VirtualInternet {
       this.#links.set(name, link);
     }
     return link;
+  }
+
+  /** The bandwidth of one direction between two hosts. Unlimited by default, and not changed by {@link healAll}. */
+  bandwidth(from: string, to: string): Bandwidth {
+    const name = `${from} ${to}`;
+    let bandwidth = this.#bandwidths.get(name);
+    if (bandwidth === undefined) {
+      bandwidth = new Bandwidth();
+      this.#bandwidths.set(name, bandwidth);
+    }
+    return bandwidth;
   }
 
   /** Partitions two hosts in both directions until {@link heal}. */
