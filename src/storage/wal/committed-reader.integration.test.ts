@@ -1,9 +1,10 @@
-import { rmSync, readdirSync } from "node:fs";
+import { rmSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { testPlatform } from "../../../test/support/member.ts";
 import { removeFolder, temporaryFolder } from "../../../test/support/process.ts";
 import { promised } from "../../base/promised.ts";
+import { SeededRandom } from "../../platform/virtual/random.ts";
 import { createConfState, EntryType } from "../../wire/raft/types.ts";
 import { CommittedReader } from "./committed-reader.ts";
 import { Wal } from "./wal.ts";
@@ -48,6 +49,36 @@ test("a received snapshot does not commit the entries that it replaces", async (
   expect(await read(1)).toEqual(["1@1"]);
   expect(await read(2)).toBeUndefined();
   expect(await read(4)).toEqual(["4@2"]);
+});
+
+test.each([1, 2, 3])("reads in any order return the final log, seed %d", async (seed) => {
+  const random = new SeededRandom(seed);
+  const terms = [0];
+  for (let term = 1, commit = 0; terms.length < 300; term++) {
+    // A new leader may overwrite the uncommitted tail.
+    terms.length = commit + 1 + random.below(terms.length - commit);
+    const indexes = Array.from({ length: 1 + random.below(20) }, () => terms.push(term) - 1);
+    commit = terms.length < 300 ? commit + random.below(terms.length - commit) : terms.length - 1;
+    await save(term, indexes, commit, random.below(20_000));
+  }
+  reader = new CommittedReader(disk, join(folder, "wal"), 30_000);
+  for (let round = 0, from = 1; round < 200; round++) {
+    from = Math.min(terms.length - 1, Math.max(1, from - 25 + random.below(55)));
+    const entries = await read(from, random.below(100_000));
+    expect(entries?.length).toBeGreaterThan(0);
+    expect(entries).toEqual(entries?.map((_, at) => `${from + at}@${terms[from + at]}`));
+  }
+});
+
+test("a read at a slightly lower index does not scan its segment again", async () => {
+  for (let index = 1; index <= 90; index++) await save(1, [index], index, 10_000);
+  reader = new CommittedReader(disk, join(folder, "wal"), 30_000);
+  await read(90);
+  // Only a scan from the start would meet these bytes.
+  const [segment] = readdirSync(join(folder, "wal")).filter((name) => name.endsWith(".wal"));
+  writeFileSync(join(folder, "wal", segment), Buffer.alloc(1000, 1), { flag: "r+" });
+  expect(await read(80)).toHaveLength(11);
+  expect(await read(1)).toBeUndefined();
 });
 
 test("reads are bounded, cross segments, and report a purged entry", async () => {

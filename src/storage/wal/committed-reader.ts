@@ -15,24 +15,41 @@ import { FRAME_SIZE, parseRecord, readFrame, RecordType, type RecordView } from 
 import { parseSegmentName, type SegmentName } from "./segment.ts";
 import { decodeWalSnapshot } from "./wal-snapshot.ts";
 
-/** Read and parsed in one event loop iteration. A longer record is read whole. */
-const chunkBytes = 256 << 10;
+const positionsMax = 256;
 
-/** Allows one read at a time. A read at a higher index continues where the previous read ended. */
+/** A place between two records. */
+interface Position {
+  readonly segment: SegmentName;
+  readonly offset: number;
+  readonly crc: number;
+  /** The last index of the log that the earlier records describe. */
+  readonly lastIndex: number;
+}
+
+/**
+ * Allows one read at a time. A read at a higher index continues where the previous read ended. One at a lower index begins at a
+ * recent position if it can, and otherwise at the start of a segment.
+ */
 export class CommittedReader {
   readonly #disk: Disk;
   readonly #directory: string;
+  readonly #chunkBytes: number;
   readonly #record: RecordView = { type: 0, crc: 0, dataStart: 0, dataEnd: 0 };
   #segment: SegmentName | undefined;
   #offset = 0;
   #crc = 0;
+  #lastIndex = 0;
+  /** Where the latest chunks began, oldest first. */
+  #positions: Position[] = [];
   /** Entries before this index are skipped. */
   #from = 0;
   #pending: Entry[] = [];
   #committed: Entry[] = [];
   #committedBytes = 0;
 
-  constructor(disk: Disk, directory: string) {
+  /** @param chunkBytes - read and parsed in one event loop iteration. A longer record is read whole. */
+  constructor(disk: Disk, directory: string, chunkBytes = 256 << 10) {
+    this.#chunkBytes = chunkBytes;
     this.#disk = disk;
     this.#directory = directory;
   }
@@ -45,10 +62,8 @@ export class CommittedReader {
     const segments = (await this.#disk.listAsync(this.#directory)).flatMap((name) => parseSegmentName(name) ?? []);
     const start = segments.findLast(({ firstIndex }) => firstIndex <= from);
     if (start === undefined) return undefined;
-    if (this.#segment === undefined || from < this.#from || start.sequence > this.#segment.sequence) {
-      this.reset();
-      this.#segment = start;
-    }
+    if (this.#segment === undefined || from < this.#from || start.sequence > this.#segment.sequence)
+      this.#seek(from, start);
     this.#skipTo(from);
     try {
       await this.#fill(segments, bytesMax);
@@ -69,9 +84,22 @@ export class CommittedReader {
   /** Releases the buffered entries. */
   reset(): void {
     this.#segment = undefined;
-    this.#offset = this.#crc = this.#from = this.#committedBytes = 0;
+    this.#from = this.#committedBytes = 0;
+    this.#positions = [];
     this.#pending = [];
     this.#committed = [];
+  }
+
+  /** @param start - the last segment that begins before the entry `from`. */
+  #seek(from: number, start: SegmentName): void {
+    const at = this.#positions.findLastIndex(
+      ({ segment, lastIndex }) => segment.sequence === start.sequence && lastIndex < from,
+    );
+    const earlier = this.#positions.slice(0, at + 1);
+    const position = earlier.pop() ?? { segment: start, offset: 0, crc: 0, lastIndex: start.firstIndex - 1 };
+    this.reset();
+    this.#positions = earlier;
+    ({ segment: this.#segment, offset: this.#offset, crc: this.#crc, lastIndex: this.#lastIndex } = position);
   }
 
   #skipTo(from: number): void {
@@ -84,18 +112,21 @@ export class CommittedReader {
   /** @param segments - listed before this call, so every segment with a successor is complete. */
   async #fill(segments: readonly SegmentName[], bytesMax: number): Promise<void> {
     while (this.#segment !== undefined) {
-      const { name, sequence } = this.#segment;
-      const file = await this.#disk.openAsync(join(this.#directory, name), "read");
+      const segment = this.#segment;
+      const file = await this.#disk.openAsync(join(this.#directory, segment.name), "read");
       try {
-        for (let size = chunkBytes; size > 0;) {
+        const { size: fileSize } = await file.statAsync();
+        for (let size = this.#chunkBytes; size > 0;) {
           if (this.#committed.length > 0 && this.#committedBytes >= bytesMax) return;
+          const position = { segment, offset: this.#offset, crc: this.#crc, lastIndex: this.#lastIndex };
+          if (this.#positions.push(position) > positionsMax) this.#positions.shift();
           const chunk = Buffer.allocUnsafeSlow(size);
-          size = this.#parse(chunk.subarray(0, await file.read(chunk, this.#offset)), file.size());
+          size = this.#parse(chunk.subarray(0, await file.read(chunk, this.#offset)), fileSize);
         }
       } finally {
         await file.closeAsync();
       }
-      const next = segments.find((segment) => segment.sequence === sequence + 1);
+      const next = segments.find(({ sequence }) => sequence === segment.sequence + 1);
       if (next === undefined) return;
       this.#segment = next;
       this.#offset = 0;
@@ -109,12 +140,12 @@ export class CommittedReader {
       const { size, padding } = readFrame(chunk, at);
       const total = FRAME_SIZE + size + padding;
       if (size === 0 || this.#offset + total > fileSize) return 0;
-      if (at + total > chunk.length) return Math.max(total, chunkBytes);
+      if (at + total > chunk.length) return Math.max(total, this.#chunkBytes);
       if (!this.#consumeRecord(chunk, at + FRAME_SIZE, size)) return 0;
       at += total;
       this.#offset += total;
     }
-    return at === 0 ? 0 : chunkBytes;
+    return at === 0 ? 0 : this.#chunkBytes;
   }
 
   /** @returns false for a record that is incomplete or corrupt. */
@@ -144,6 +175,7 @@ export class CommittedReader {
 
   #append(entry: Entry): void {
     const pending = this.#pending;
+    this.#lastIndex = entry.index;
     while (pending.length > 0 && pending[pending.length - 1].index >= entry.index) pending.pop();
     if (entry.index >= this.#from) pending.push({ ...entry, data: copyBytes(entry.data) });
   }
