@@ -50,7 +50,10 @@ export function applyMemoryLimit(limit: MemoryLimit, log: Logger): void {
 }
 
 export function logMemoryBudget({ bytes, source }: MemoryLimit, log: Logger): void {
-  const parts = Object.entries({ ...memoryBudget(bytes, totalmem()), heapCeilingBytes: heapCeilingBytes() });
+  const budget = memoryBudget(bytes, totalmem());
+  // Programs may read `held-raft-log-bytes`, the size of the Raft log in memory during a snapshot transfer.
+  const heldRaftLogBytes = budget.raftLogBytes;
+  const parts = Object.entries({ ...budget, heldRaftLogBytes, heapCeilingBytes: heapCeilingBytes() });
   const fields = parts.map(([name, size]) => [name.replace(/[A-Z]/g, "-$&").toLowerCase(), size] as const);
   log.info("memory budget", { source, "limit-bytes": bytes, ...Object.fromEntries(fields) });
 }

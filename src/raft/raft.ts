@@ -22,6 +22,7 @@ import { assert, InvariantError } from "../base/assert.ts";
 import { createMessage, EntryType, MessageType, NONE } from "../wire/raft/types.ts";
 import type { Entry, HardState, Message } from "../wire/raft/types.ts";
 import { emptyBytes } from "../base/bytes.ts";
+import type { CompactedLog } from "./compacted-log.ts";
 import type { CompleteConfig } from "./config.ts";
 import { describeMessageType, hex } from "./describe.ts";
 import { payloadSize } from "./entries.ts";
@@ -48,6 +49,8 @@ export class Raft {
   isLearner = false;
   /** While set, this node does not campaign. See `RawNode.holdCampaigns`. */
   holdsCampaigns = false;
+  /** See `RawNode.useCompactedLog`. */
+  compactedLog: CompactedLog | undefined;
 
   /** Messages that may be sent immediately. None is addressed to this node. */
   messages: Message[] = [];

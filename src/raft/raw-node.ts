@@ -15,14 +15,17 @@ import { emptyBytes } from "../base/bytes.ts";
 import { encodeConfChange } from "../wire/raft/conf-change-codec.ts";
 import { ConfChangeType, createMessage, EntryType, isLocalThread, MessageType, NONE } from "../wire/raft/types.ts";
 import type { ConfState, Entry, HardState, Message } from "../wire/raft/types.ts";
+import type { CompactedLog } from "./compacted-log.ts";
 import type { RaftConfig } from "./config.ts";
 import { encodeConfChangeEntry, toV2 } from "./confchange/conf-change.ts";
 import type { AnyConfChange } from "./confchange/conf-change.ts";
 import { createRaft } from "./create.ts";
 import { encodedSize } from "./entries.ts";
 import { RaftError } from "./errors.ts";
+import type { EntryId } from "./log.ts";
 import { applyConfChange } from "./membership.ts";
 import type { Raft } from "./raft.ts";
+import { maybeSendAppend } from "./replication.ts";
 import type { SoftState } from "./soft-state.ts";
 import {
   createStorageAppend,
@@ -120,6 +123,18 @@ export class RawNode {
     const entries = this.#raft.log.entries(index, bytesMax);
     assert(entries !== undefined, "entries that are not applied are not compacted");
     return entries;
+  }
+
+  /** On a leader: the terms of its log from `index` on, each with its first index there. `index` must not be compacted. */
+  termsFrom(index: number): EntryId[] {
+    const starts: EntryId[] = [];
+    for (let last = -1; last !== this.term; index++) {
+      const term = this.#raft.log.term(index);
+      assert(term !== undefined, "a leader's log ends with an entry of its own term");
+      if (term !== last) starts.push({ index, term });
+      last = term;
+    }
+    return starts;
   }
 
   /** The follower's match index if this node is the leader and the follower's in-flight bytes are at their limit. */
@@ -244,6 +259,17 @@ export class RawNode {
    */
   holdCampaigns(held: boolean): void {
     this.#raft.holdsCampaigns = held;
+  }
+
+  /** Sets the source of the entries that a follower needs after they were compacted. Not in etcd-io/raft. */
+  useCompactedLog(compactedLog: CompactedLog): void {
+    this.#raft.compactedLog = compactedLog;
+  }
+
+  /** Reports that the {@link CompactedLog} has read entries for the follower. */
+  resumeAppends(id: bigint): void {
+    const member = this.isLeader ? this.#raft.tracker.get(id) : undefined;
+    if (member !== undefined) while (maybeSendAppend(this.#raft, member, false));
   }
 
   /** Reports that the last message to `id` could not be sent. */

@@ -1,7 +1,7 @@
 /** Messages from the leader: appends, snapshots and heartbeats. Mirrors the send functions of etcd-io/raft raft.go. */
 import { assert } from "../base/assert.ts";
 import { emptyBytes } from "../base/bytes.ts";
-import { createMessage, isEmptySnapshot, MessageType } from "../wire/raft/types.ts";
+import { createMessage, type Entry, isEmptySnapshot, MessageType } from "../wire/raft/types.ts";
 import { describeProgress, hex } from "./describe.ts";
 import { payloadSize } from "./entries.ts";
 import type { Progress } from "./progress.ts";
@@ -40,10 +40,10 @@ export function repeatProbe(raft: Raft, member: Progress): void {
 
 function maybeSend(raft: Raft, member: Progress, withEntries: boolean, ifEmpty: boolean): boolean {
   const previous = member.next - 1;
-  const previousTerm = raft.log.term(previous);
+  const previousTerm = raft.log.term(previous) ?? raft.compactedLog?.term(member.id, previous);
   if (previousTerm === undefined) return maybeSendSnapshot(raft, member);
 
-  const entries = withEntries ? raft.log.entries(member.next, raft.config.messageBytesMax) : [];
+  const entries = withEntries ? nextEntries(raft, member) : [];
   if ((entries === undefined || entries.length === 0) && !ifEmpty) return false;
   if (entries === undefined) return maybeSendSnapshot(raft, member);
 
@@ -56,6 +56,10 @@ function maybeSend(raft: Raft, member: Progress, withEntries: boolean, ifEmpty: 
   member.sentEntries(entries.length, payloadSize(entries));
   member.sentCommit(raft.log.committed);
   return true;
+}
+
+function nextEntries({ log, compactedLog, config }: Raft, { id, next }: Progress): Entry[] | undefined {
+  return log.entries(next, config.messageBytesMax) ?? compactedLog?.entries(id, next, config.messageBytesMax);
 }
 
 function maybeSendSnapshot(raft: Raft, member: Progress): boolean {
@@ -77,6 +81,7 @@ function maybeSendSnapshot(raft: Raft, member: Progress): boolean {
       `sent snapshot[index: ${index}, term: ${term}] to ${to} [${describeProgress(member)}]`,
   );
   member.becomeSnapshot(index);
+  raft.compactedLog?.snapshotRequested(member.id, index);
   raft.logger.debug(`${id} paused sending replication messages to ${to} [${describeProgress(member)}]`);
   const message = createMessage(MessageType.Snap, member.id);
   message.snapshot = snapshot;

@@ -70,6 +70,7 @@ import { SpaceAlarm } from "./background/space-alarm.ts";
 import type { SpaceCounters, SpaceGate } from "./contract/space.ts";
 import type { RequestDurations } from "./contract/request-durations.ts";
 import { SpaceComponents } from "./space/space-components.ts";
+import { VolumeMonitor } from "./space/volume-monitor.ts";
 import { ClusterRecorder } from "./statistics/cluster-recorder.ts";
 
 export class EtcdMember implements Member {
@@ -147,9 +148,12 @@ export class EtcdMember implements Member {
       scheduler,
     });
     const base = { config, platform, log, events: this.events, bootstrapped, lifecycle, applied, scheduler, consensus };
-    const cluster = new ClusterComponents({ base, state });
-    const { peers, ownVersion, versions, leaseRequests, snapshots: snapshotSource } = cluster;
-    const background = new Background({ base, state, leaseRequests, snapshotSource });
+    // Even without a reserve for the database, the segments that are kept for a follower must not fill the volume.
+    const reserveBytes = Math.max(0, config.space.volumeReserveBytes);
+    const walVolume = new VolumeMonitor(platform.disk, bootstrapped.dirs.walDir, log, reserveBytes);
+    const cluster = new ClusterComponents({ base, state, walVolume });
+    const { peers, ownVersion, versions, leaseRequests, catchUp } = cluster;
+    const background = new Background({ base, state, leaseRequests, catchUp });
     const { snapshotter, leases, dataDir } = background;
     const leadership = new Leadership({ base, lessor, leases, peers, versions });
     leadership.onChange(() => leaseRequests.leaderChanged());
@@ -330,6 +334,10 @@ export class EtcdMember implements Member {
 
   get peerMetrics(): Member["peerMetrics"] {
     return this.#cluster.peers.metrics;
+  }
+
+  get catchUps(): Member["catchUps"] {
+    return this.#cluster.catchUp.followers;
   }
 
   get spaceUsage(): SpaceUsage {

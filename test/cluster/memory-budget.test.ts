@@ -26,7 +26,7 @@ test.each([
 });
 
 test("a follower accepts no further snapshot during a slow installation, and catches up afterwards", async () => {
-  const { cluster, leader, follower } = await startServedCluster({ memory: { ...memory, heldRaftLogBytes: 200_000 } });
+  const { cluster, leader, follower, other } = await startServedCluster({ memory });
   const write = async (round: number): Promise<void> => {
     for (let index = 0; index < 40; index++)
       await cluster.run(put(leader.member, `${round}/${index}`, "x".repeat(10_000)));
@@ -37,6 +37,8 @@ test("a follower accepts no further snapshot during a slow installation, and cat
   await write(0);
   await cluster.run(cluster.start(follower.virtual));
   await cluster.scheduler.runUntil(() => follower.virtual.hasLogged('"applying snapshot"'));
+  // A new leader keeps no entries for the follower.
+  await cluster.run(leader.member.moveLeader(other.member.memberId));
   for (let round = 1; round < 10; round++) await write(round);
   await cluster.scheduler.runFor(30_000);
   const rejections = follower.virtual.lines.filter((line) => /failed to save.*an earlier snapshot is being/.test(line));

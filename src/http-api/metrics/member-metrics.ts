@@ -213,6 +213,22 @@ function registerRaftMetrics(registry: MetricsRegistry, member: Member): void {
     },
   );
   registry.gauge(
+    "quorate_server_follower_snapshots",
+    "Snapshots that this leader has begun to send to a follower that has not caught up yet. The label cause explains the last one, and is none for the first.",
+    () =>
+      member.catchUps
+        .filter(({ snapshots }) => snapshots > 0)
+        .map(({ id, snapshots, cause = "none" }) => ({ value: snapshots, labels: { To: formatId(id), cause } })),
+  );
+  registry.gauge(
+    "quorate_server_follower_lag_bytes",
+    "Bytes of entries that this leader keeps in its WAL for a follower that responds and is catching up.",
+    () =>
+      member.catchUps.flatMap(({ id, lagBytes }) =>
+        lagBytes === undefined ? [] : [{ value: lagBytes, labels: { To: formatId(id) } }],
+      ),
+  );
+  registry.gauge(
     "quorate_server_disk_wait_seconds",
     "For how long no pending WAL write has completed, or the database has blocked a full apply backlog; otherwise 0.",
     () => member.counters.diskWaitMs / 1000,

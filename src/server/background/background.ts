@@ -12,15 +12,14 @@ import { CompactionDebt } from "./compaction-debt.ts";
 import { CompactionLoop } from "./compaction-loop.ts";
 import { DataDirMonitor } from "./data-dir-monitor.ts";
 import { LeaseExpiry } from "./lease-expiry.ts";
-import { Snapshotter } from "./snapshotter.ts";
+import { type CatchUpLog, Snapshotter } from "./snapshotter.ts";
 import { UnappliedGrants } from "./unapplied-grants.ts";
 import { UsageMonitor } from "./usage-monitor.ts";
 
 export interface BackgroundParts {
   readonly base: MemberContext;
   readonly state: MemberState;
-  /** Outgoing snapshots, whose receivers need the Raft log after them. */
-  readonly snapshotSource: { readonly heldIndex: number; readonly hasReceiver: boolean };
+  readonly catchUp: CatchUpLog;
   /** Forwards lease renewals to the leader. */
   readonly leaseRequests: { renew(id: bigint, renewLocally: () => Promise<number>, stream?: object): Promise<number> };
 }
@@ -35,7 +34,7 @@ export class Background {
 
   constructor(parts: BackgroundParts) {
     const { config, platform, log, bootstrapped, applied, consensus, lifecycle } = parts.base;
-    const { state, snapshotSource, leaseRequests } = parts;
+    const { state, catchUp, leaseRequests } = parts;
     const { clock, disk, failpoints = failpointsOff } = platform;
     const { dirs, wal, storage, savedSnapshot, skipped } = bootstrapped;
     const { backend, membership, consistentIndex, lessor, store, auth, alarms } = state;
@@ -57,8 +56,7 @@ export class Background {
       applied,
       ahead: consensus.ahead,
       failpoints,
-      heldIndex: () => snapshotSource.heldIndex,
-      hasSnapshotReceiver: () => snapshotSource.hasReceiver,
+      catchUp,
       fatal: (error) => lifecycle.fail(error),
     });
     const root = (): Caller => ({ username: rootUser, revision: auth.revision });

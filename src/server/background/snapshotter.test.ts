@@ -19,10 +19,10 @@ afterEach(() => {
 });
 
 /** Creates a snapshotter whose log entries share one buffer, so that a log of gigabytes takes no memory. */
-function createSnapshotter(dataBytes: number, { heldIndex = Infinity, memory = memoryBudget(undefined) } = {}) {
+function createSnapshotter(dataBytes: number) {
   const directory = temporaryDirectory();
   directories.push(directory);
-  const config = memberConfig({ dataDir: directory, memory });
+  const config = memberConfig({ dataDir: directory, memory: memoryBudget(undefined) });
   const dirs = { snapDir: join(directory, "snap"), walDir: join(directory, "wal") };
   mkdirSync(dirs.snapDir, { recursive: true });
   const lines: string[] = [];
@@ -59,8 +59,7 @@ function createSnapshotter(dataBytes: number, { heldIndex = Infinity, memory = m
     dataDir: { check: () => "inPlace" },
     membership: { toV2Store: () => emptyBytes },
     consistentIndex: { index: 0 },
-    heldIndex: () => heldIndex,
-    hasSnapshotReceiver: () => heldIndex !== Infinity,
+    catchUp: { heldIndex: Infinity, beforeCompaction: () => undefined },
     failpoints: {},
     fatal: (error: Error) => {
       throw error;
@@ -115,31 +114,6 @@ test("a forced snapshot is saved at an index at which the log was already compac
   await snapshotter.settled();
   expect(snapshots()).toBe(2);
   snapshotter.stop();
-});
-
-test("a log that is held for a follower's snapshot is bounded only under a memory limit", async () => {
-  const retainedMiB = async (limitBytes: number | undefined): Promise<number> => {
-    const { snapshotter, storage, apply } = createSnapshotter(1 << 20, {
-      heldIndex: 0,
-      memory: memoryBudget(limitBytes),
-    });
-    apply(200);
-    await snapshotter.settled();
-    snapshotter.stop();
-    return storage.lastIndex() - storage.firstIndex() + 1;
-  };
-  expect(await retainedMiB(undefined)).toBe(200);
-  const limited = await retainedMiB(256 << 20);
-  expect(limited).toBeGreaterThan(40);
-  expect(limited).toBeLessThan(60);
-});
-
-test("entries before the oldest snapshot in flight are not held", async () => {
-  const { snapshotter, storage, apply } = createSnapshotter(1 << 20, { heldIndex: 100 });
-  apply(300);
-  await snapshotter.settled();
-  snapshotter.stop();
-  expect(storage.firstIndex()).toBe(101);
 });
 
 test("the databases of snapshots that are not yet installed are not purged", async () => {

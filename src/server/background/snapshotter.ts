@@ -50,6 +50,14 @@ const PURGE_INTERVAL_MS = 30_000;
 /** A directory that cannot be read this many times in a row makes the member unhealthy. */
 const FAILED_SCANS_MAX = 3;
 
+/** Keeps entries in the WAL for followers that catch up; see cluster/catch-up/. */
+export interface CatchUpLog {
+  readonly heldIndex: number;
+  keptBytes: number;
+  onPurgeNeeded: () => void;
+  beforeCompaction(index: number): void;
+}
+
 export interface SnapshotterParts {
   readonly config: MemberConfig;
   readonly dirs: DataDir;
@@ -67,9 +75,7 @@ export interface SnapshotterParts {
   readonly consistentIndex: ConsistentIndex;
   readonly applied: Applied;
   readonly ahead: Pick<ApplyAhead, "durableIndex">;
-  /** Followers that receive a snapshot need the in-memory log after this index. Infinity if there are none. */
-  readonly heldIndex: () => number;
-  readonly hasSnapshotReceiver: () => boolean;
+  readonly catchUp: CatchUpLog;
   readonly failpoints: FailpointSlots;
   /** Called if a snapshot cannot be saved, which is fatal. */
   readonly fatal: (error: Error) => void;
@@ -103,6 +109,7 @@ export class Snapshotter {
       this.#shrinkWhenIdle();
       void this.#purge();
     }, PURGE_INTERVAL_MS);
+    parts.catchUp.onPurgeNeeded = () => void this.#purge();
   }
 
   /** Requests a disk snapshot at the next opportunity, regardless of the entry count. */
@@ -173,21 +180,16 @@ export class Snapshotter {
     const { storage, config } = this.#parts;
     const isIdle = storage.appendedBytes - this.#purgeBytes < IDLE_BYTES;
     this.#purgeBytes = storage.appendedBytes;
-    if (isIdle && this.#parts.heldIndex() === Infinity)
-      this.#compactLog(this.#memoryIndex, config.memory.raftLogBytes * IDLE_SHARE);
+    if (isIdle) this.#compactLog(this.#memoryIndex, config.memory.raftLogBytes * IDLE_SHARE);
   }
 
   #compactLog(appliedIndex: number, retainedBytes: number): void {
-    const { storage, config, log } = this.#parts;
-    const heldIndex = this.#parts.heldIndex();
-    const byBytes = (bytes: number): number => Math.min(storage.firstWithin(bytes), appliedIndex) - 1;
-    let index = Math.max(appliedIndex - Math.max(1, config.snapshotCatchUpEntries), byBytes(retainedBytes));
-    if (heldIndex !== Infinity) {
-      index = Math.max(Math.min(index, heldIndex), byBytes(Math.max(retainedBytes, config.memory.heldRaftLogBytes)));
-      if (index <= heldIndex && this.#parts.hasSnapshotReceiver())
-        log.info("skip compaction since there is an inflight snapshot");
-    }
-    if (index >= storage.firstIndex()) storage.compact(index);
+    const { storage, config, catchUp } = this.#parts;
+    const byBytes = Math.min(storage.firstWithin(retainedBytes), appliedIndex) - 1;
+    const index = Math.max(appliedIndex - Math.max(1, config.snapshotCatchUpEntries), byBytes);
+    if (index < storage.firstIndex()) return;
+    catchUp.beforeCompaction(index);
+    storage.compact(index);
   }
 
   /** @returns false after a fatal error, or if the snapshot must wait until the member's files are back in place. */
@@ -248,9 +250,10 @@ export class Snapshotter {
 
   /** @returns false if a file could not be deleted. */
   async #purgeSegments(): Promise<boolean> {
-    const { config, dirs, log, wal } = this.#parts;
+    const { config, dirs, log, wal, catchUp } = this.#parts;
     if (config.maxWals === 0) return true;
-    const { purged, isComplete } = await wal.purge(config.maxWals);
+    const { purged, keptCount, isComplete } = await wal.purge(config.maxWals, catchUp.heldIndex);
+    catchUp.keptBytes = keptCount * wal.segmentSize;
     for (const name of purged) log.info("purged", { path: join(dirs.walDir, name) });
     return isComplete;
   }

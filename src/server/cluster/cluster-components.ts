@@ -14,6 +14,7 @@ import type { MemberContext } from "../consensus/member-context.ts";
 import { requestTimeoutMs } from "../contract/config.ts";
 import type { LeaseExpiry } from "../background/lease-expiry.ts";
 import { noCall } from "../contract/member.ts";
+import { WalCatchUp, type WalCatchUpParts } from "./catch-up/wal-catch-up.ts";
 import { CorruptionCheck } from "./integrity/corruption-check.ts";
 import { MemberIntegrity } from "./integrity/data-integrity.ts";
 import { HistoryCheck } from "./identity/history-check.ts";
@@ -40,12 +41,14 @@ import { WaiterDeletions } from "./waiter-deletions.ts";
 export interface ClusterComponentsParts {
   readonly base: MemberContext;
   readonly state: MemberState;
+  readonly walVolume: WalCatchUpParts["volume"];
 }
 
 export class ClusterComponents {
   readonly peers: Peers;
   readonly history: HistoryCheck;
   readonly snapshots: SnapshotSource;
+  readonly catchUp: WalCatchUp;
   readonly verified: VerifiedState;
   readonly changes: Reconfiguration;
   readonly corruption: CorruptionCheck;
@@ -89,14 +92,14 @@ export class ClusterComponents {
     });
     this.snapshots = new SnapshotSource({
       backend,
-      node,
-      storage: bootstrapped.storage,
-      laggingBytesMax: 2 * config.memory.raftLogBytes,
       clock,
       log,
       memberId,
       quotaBytes: state.quota.limitBytes,
     });
+    const receivedBytes = (id: bigint): number => this.peers.metrics.of(id).receivedBytes;
+    this.catchUp = new WalCatchUp({ base: parts.base, backend, volume: parts.walVolume, receivedBytes });
+    node.useCompactedLog(this.catchUp);
     this.#historyClient = createPeerClient(config, platform);
     this.history = new HistoryCheck({
       ...parts,

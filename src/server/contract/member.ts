@@ -38,6 +38,7 @@ import type { WriteTimeline } from "./write-timeline.ts";
 import type { RaftStatus } from "../../raft/status.ts";
 import type { SnapMetrics } from "../../storage/snap/snap-metrics.ts";
 import type { DataDirProblem } from "../../wire/data-dir-problems.ts";
+import type { SnapshotCause } from "../../wire/snapshot-causes.ts";
 import type { RequestKind } from "../../wire/hot/raft-request.ts";
 
 /**
@@ -121,6 +122,16 @@ export interface MemberCounters {
   readonly learnersPromoted: number;
   /** Promotions that this member rejected as the leader, or that failed, by error message. */
   readonly learnerPromotionFailures: ReadonlyMap<string, number>;
+}
+
+/** A follower that needed a snapshot or entries from the leader's WAL, and has not caught up since. */
+export interface FollowerCatchUp {
+  readonly id: bigint;
+  readonly snapshots: number;
+  /** Why it needed the last snapshot, if that was not the first. */
+  readonly cause: SnapshotCause | undefined;
+  /** Undefined unless it responds and the WAL is kept for it. */
+  readonly lagBytes: number | undefined;
 }
 
 /** Counters of WAL stalls and of the leader's reactions. */
@@ -301,6 +312,9 @@ export interface Member {
 
   /** Metrics of the traffic to and from peers. */
   readonly peerMetrics: PeerTransport["metrics"];
+
+  /** Empty unless this member is the leader. */
+  readonly catchUps: readonly FollowerCatchUp[];
 
   /**
    * Transfers leadership to a voter and resolves when that member is the leader. Rejects with `notLeader`,

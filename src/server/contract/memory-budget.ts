@@ -13,8 +13,6 @@ const shares = {
   pooledBytes: { divisor: 24, min: 4, max: 64, unlimited: 24 },
   /** Applied Raft entries kept for lagging followers. */
   raftLogBytes: { divisor: 8, min: 4, max: 128, unlimited: 64 },
-  /** The same while a follower receives a snapshot, after which it needs them. */
-  heldRaftLogBytes: { divisor: 4, min: 8, max: Infinity, unlimited: Infinity },
   /** Entries between two Raft snapshots on disk. A restart reads them all. */
   walReplayBytes: { divisor: 6, min: 8, max: 256, unlimited: 256 },
   /** Writes not yet committed to the database. Proposals wait while it is full. */

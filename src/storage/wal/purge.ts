@@ -8,28 +8,35 @@ import { parseSegmentName } from "./segment.ts";
 export interface PurgeResult {
   /** The names of the deleted segments. */
   readonly purged: string[];
+  /** The number of segments that stayed only because of `keep.afterIndex`. */
+  readonly keptCount: number;
   /** False if a segment could not be deleted. */
   readonly isComplete: boolean;
 }
 
 /**
- * Deletes the oldest segments beyond `keep.count`. Stops at `keep.fromSequence`, and at a segment that cannot be deleted,
- * because the sequence must have no gap.
+ * Deletes the oldest segments beyond `keep.count`. Stops at `keep.fromSequence`, at the entries after `keep.afterIndex`, and at a
+ * segment that cannot be deleted, because the sequence must have no gap.
  */
 export async function purgeSegments(
   disk: Disk,
   directory: string,
-  keep: { readonly count: number; readonly fromSequence: number },
+  keep: { readonly count: number; readonly fromSequence: number; readonly afterIndex: number },
   log: Logger,
 ): Promise<PurgeResult> {
   const segments = (await disk.listAsync(directory)).flatMap((name) => parseSegmentName(name) ?? []);
+  const obsolete = segments
+    .slice(0, Math.max(0, segments.length - keep.count))
+    .filter(({ sequence }) => sequence < keep.fromSequence);
+  const neededSequence = segments.findLast(({ firstIndex }) => firstIndex <= keep.afterIndex + 1)?.sequence ?? 0;
+  const unneeded = obsolete.filter(({ sequence }) => sequence < neededSequence);
+  const keptCount = obsolete.length - unneeded.length;
   const purged: string[] = [];
-  for (const { name, sequence } of segments.slice(0, Math.max(0, segments.length - keep.count))) {
-    if (sequence >= keep.fromSequence) break;
-    if (!(await tryRemoveAsync(disk, join(directory, name), log))) return { purged, isComplete: false };
+  for (const { name } of unneeded) {
+    if (!(await tryRemoveAsync(disk, join(directory, name), log))) return { purged, keptCount, isComplete: false };
     purged.push(name);
   }
-  return { purged, isComplete: true };
+  return { purged, keptCount, isComplete: true };
 }
 
 /** Early 0.2.0 builds kept purged segments for reuse, and left them behind when killed. They hold no acknowledged record. */

@@ -176,6 +176,10 @@ export class Wal {
     }
   }
 
+  get segmentSize(): number {
+    return this.#segmentSize;
+  }
+
   /** Bytes encoded and not yet durable. Raft's limits on uncommitted and in-flight entries bound it. */
   get waitingBytes(): number {
     let bytes = this.#encoder.length;
@@ -275,9 +279,9 @@ export class Wal {
     }
   }
 
-  /** Deletes the oldest released segments while there are more than `keepCount`. */
-  purge(keepCount: number): Promise<PurgeResult> {
-    const keep = { count: keepCount, fromSequence: this.#held[0].sequence };
+  /** Deletes the oldest released segments while there are more than `keepCount`, but no entry after `heldIndex`. */
+  purge(keepCount: number, heldIndex = Infinity): Promise<PurgeResult> {
+    const keep = { count: keepCount, fromSequence: this.#held[0].sequence, afterIndex: heldIndex };
     return purgeSegments(this.#disk, this.#directory, keep, this.#options.log);
   }
 

@@ -1,0 +1,71 @@
+import { expect, test } from "vitest";
+import { databaseScanMs, snapshotResponseMs } from "../../../peer/limits.ts";
+import { Hold } from "./hold.ts";
+
+const [MB, GB] = [1e6, 1e9];
+
+interface Case {
+  readonly databaseBytes: number;
+  readonly transferSeconds: number;
+  readonly installSeconds: number;
+  /** Per second, once the snapshot is installed. */
+  readonly takenBytes: number;
+  readonly entryBytes?: number;
+  readonly isSilent?: boolean;
+}
+
+/** Clients write 7 MB/s. @returns how and when the hold ends, and its highest lag. */
+function run({ databaseBytes, transferSeconds, installSeconds, takenBytes, entryBytes = 1000, isSilent }: Case) {
+  const hold = new Hold(0, true, { index: 0, bytes: 0 }, 0, { lagEntries: 5000, lagBytes: 48 * MB });
+  for (let second = 1, peakBytes = 0; second < 1e5; second++) {
+    const end = { index: (second * 7 * MB) / entryBytes, bytes: second * 7 * MB };
+    const taken = (Math.max(0, second - transferSeconds - installSeconds) * takenBytes) / entryBytes;
+    const match = Math.min(end.index, taken);
+    const outcome = hold.check({
+      nowMs: second * 1000,
+      progress: { state: second <= transferSeconds ? "snapshot" : "replicate", match, next: match + 1 },
+      end,
+      firstIndex: end.index - (24 * MB) / entryBytes,
+      databaseBytes,
+      receivedBytes: isSilent === true ? 0 : second,
+    });
+    peakBytes = Math.max(peakBytes, hold.lagBytes);
+    if (outcome !== undefined) return { outcome, second, peakBytes };
+  }
+  return undefined;
+}
+
+const large = { databaseBytes: 8 * GB, transferSeconds: 160, installSeconds: 320 };
+const small = { databaseBytes: MB, transferSeconds: 1, installSeconds: 1 };
+
+test.each([50 * MB, 10 * MB, 7.1 * MB])("a follower that takes %d bytes a second catches up", (takenBytes) => {
+  const slowLink = { databaseBytes: 50 * MB, transferSeconds: 100, installSeconds: 200 };
+  for (const shape of [large, small, slowLink]) expect(run({ ...shape, takenBytes })?.outcome).toBe("caught-up");
+});
+
+test("a follower that is slower than the writes is given up once a snapshot is cheaper", () => {
+  const result = run({ ...large, takenBytes: 5 * MB });
+  expect(result?.outcome).toBe("too-slow");
+  expect(result?.peakBytes).toBeGreaterThan(8 * GB);
+  expect(result?.peakBytes).toBeLessThan(8.1 * GB);
+  expect(run({ ...small, takenBytes: 5 * MB })).toMatchObject({ outcome: "too-slow", second: 34 });
+});
+
+test("a follower is not given up while etcd would have its entries", () => {
+  const result = run({ ...small, installSeconds: 700, takenBytes: 50 * MB, entryBytes: MB });
+  expect(result?.outcome).toBe("caught-up");
+});
+
+test("a silent follower is given up after the time that a restart takes", () => {
+  const silent = { takenBytes: 0, entryBytes: MB, isSilent: true };
+  expect(run({ ...small, ...silent })).toMatchObject({ outcome: "no-response", second: 32 });
+  expect(run({ ...large, ...silent })).toMatchObject({ outcome: "no-response", second: 160 + 30 + 800 });
+});
+
+test.each([2, 16, 64])("the timeouts allow for verifying a snapshot of %d GiB at 25 MB/s", (gibibytes) => {
+  const size = gibibytes * 2 ** 30;
+  const scanMs = size / 25_000;
+  const witnessMs = 7000 + databaseScanMs(size);
+  expect(witnessMs).toBeGreaterThan(scanMs);
+  expect(snapshotResponseMs(size)).toBeGreaterThan(2 * scanMs + 3 * witnessMs);
+});

@@ -1,0 +1,219 @@
+/**
+ * Serves followers from the leader's WAL once their next entries have left the Raft log in memory.
+ *
+ *     purged │ kept for a follower ····· WAL ············································ │
+ *            ▲ heldIndex                              │ Raft log in memory               │
+ *
+ * That applies to the receiver of a snapshot, and to a follower that waits only for its in-flight appends, because a snapshot
+ * would fail its clients' pending writes. Any other follower gets a snapshot, as from etcd. hold.ts decides when to give up.
+ * See docs/decisions/0022-catch-up-from-the-wal.md.
+ */
+import { humanSize } from "../../../base/human-size.ts";
+import { formatId } from "../../../membership/member.ts";
+import type { Logger } from "../../../platform/logger.ts";
+import type { CompactedLog } from "../../../raft/compacted-log.ts";
+import type { EntryId } from "../../../raft/log.ts";
+import type { Progress } from "../../../raft/progress.ts";
+import { CommittedReader } from "../../../storage/wal/committed-reader.ts";
+import type { Entry } from "../../../wire/raft/types.ts";
+import { type SnapshotCause, snapshotCauses } from "../../../wire/snapshot-causes.ts";
+import type { MemberContext } from "../../consensus/member-context.ts";
+import type { FollowerCatchUp } from "../../contract/member.ts";
+import { Hold, type LogEnd } from "./hold.ts";
+import { WalFeed } from "./wal-feed.ts";
+
+const CHECK_MS = 1_000;
+/** Read in one event loop iteration. It is the size of an append, so that catching up is not slower than a busy leader's writes. */
+const CHUNK_BYTES = 1 << 20;
+const BATCH_BYTES_MAX = 4 << 20;
+
+export interface WalCatchUpParts {
+  readonly base: MemberContext;
+  readonly backend: { readonly size: number };
+  /** The volume of the WAL. */
+  readonly volume: { readonly headroomBytes: number; poll(): Promise<void> };
+  /** A counter of the bytes from a peer. */
+  readonly receivedBytes: (id: bigint) => number;
+}
+
+/** A follower that has not caught up since its first snapshot, or since it began to lag. */
+interface Follower {
+  snapshots: number;
+  /** Why it needed the last snapshot, if that was not the first. */
+  cause: SnapshotCause | undefined;
+  /** Why the last hold has ended. */
+  released: SnapshotCause | undefined;
+  held: { readonly hold: Hold; readonly feed: WalFeed; readonly termAt: (index: number) => number } | undefined;
+}
+
+export class WalCatchUp implements CompactedLog {
+  /** Called when segments are no longer needed and the volume is short of space. */
+  onPurgeNeeded: () => void = () => undefined;
+  /** The size of the segments that the last purge kept only for {@link heldIndex}. */
+  keptBytes = 0;
+  readonly #parts: WalCatchUpParts;
+  readonly #log: Logger;
+  readonly #byId = new Map<bigint, Follower>();
+  #term = 0;
+  #isCheckDue = false;
+
+  constructor(parts: WalCatchUpParts) {
+    this.#parts = parts;
+    this.#log = parts.base.log.withCaller("server/cluster/catch-up/wal-catch-up.ts");
+  }
+
+  /** The WAL must keep the entries after this index. Infinity if no follower needs it. */
+  get heldIndex(): number {
+    return Math.min(...[...this.#followers.values()].map(({ held }) => held?.hold.index ?? Infinity));
+  }
+
+  get followers(): FollowerCatchUp[] {
+    return [...this.#followers].map(([id, { snapshots, cause, held }]) => ({
+      id,
+      snapshots,
+      cause,
+      lagBytes: held?.hold.isResponding === true ? held.hold.lagBytes : undefined,
+    }));
+  }
+
+  /** Call before the entries through `index` leave the Raft log in memory. */
+  beforeCompaction(index: number): void {
+    const { consensus, bootstrapped } = this.#parts.base;
+    const offset = bootstrapped.storage.firstIndex() - 1;
+    for (const { id, inflights, match } of consensus.node.status().progress.values()) {
+      const losesEntries = inflights.isFullByBytes && match >= offset && match < index;
+      if (losesEntries && this.#followers.get(id)?.held === undefined) this.#hold(id, match, false);
+    }
+  }
+
+  snapshotRequested(id: bigint, index: number): void {
+    const follower = this.#follower(id);
+    if (follower.snapshots++ > 0) {
+      const cause = follower.released ?? "not-installed";
+      // A failed transfer is repeated after a heartbeat, and has its own warning.
+      if (cause !== "not-installed" || cause !== follower.cause) {
+        const fields = { "remote-peer-id": formatId(id), snapshots: follower.snapshots, cause };
+        this.#log.warn("follower needs another snapshot", { ...fields, ...snapshotCauses[cause] });
+      }
+      follower.cause = cause;
+    }
+    this.#hold(id, index, true);
+  }
+
+  term(id: bigint, index: number): number | undefined {
+    const held = this.#followers.get(id)?.held;
+    return held !== undefined && index >= held.hold.index ? held.termAt(index) : undefined;
+  }
+
+  entries(id: bigint, low: number, bytesMax: number): Entry[] {
+    return this.#followers.get(id)?.held?.feed.entries(low, bytesMax) ?? [];
+  }
+
+  /** Nothing outlasts this member's leadership. */
+  get #followers(): Map<bigint, Follower> {
+    const { node } = this.#parts.base.consensus;
+    if (!node.isLeader || node.term !== this.#term) this.#byId.clear();
+    this.#term = node.term;
+    return this.#byId;
+  }
+
+  get #end(): LogEnd {
+    const { storage } = this.#parts.base.bootstrapped;
+    return { index: storage.lastIndex(), bytes: storage.appendedBytes };
+  }
+
+  #follower(id: bigint): Follower {
+    const follower = this.#followers.get(id) ?? {
+      snapshots: 0,
+      cause: undefined,
+      released: undefined,
+      held: undefined,
+    };
+    this.#followers.set(id, follower);
+    return follower;
+  }
+
+  /** @param index - its term must be in the Raft log in memory. */
+  #hold(id: bigint, index: number, hasSnapshot: boolean): void {
+    const { config, platform, bootstrapped, consensus } = this.#parts.base;
+    const { raftLogBytes } = config.memory;
+    const follower = this.#follower(id);
+    const limits = { lagEntries: config.snapshotCatchUpEntries, lagBytes: 2 * raftLogBytes };
+    const hold = new Hold(index, hasSnapshot, this.#end, platform.clock.monotonic(), limits);
+    const termAt = termLookup(consensus.node.termsFrom(index));
+    const feed = new WalFeed({
+      reader: new CommittedReader(platform.disk, bootstrapped.dirs.walDir, CHUNK_BYTES),
+      wal: bootstrapped.wal,
+      batchBytes: Math.min(BATCH_BYTES_MAX, raftLogBytes / 4),
+      firstIndex: () => bootstrapped.storage.firstIndex(),
+      termAt,
+      onRead: () => consensus.report((node) => node.resumeAppends(id)),
+      onUnreadable: (from, error) => {
+        if (follower.held?.hold === hold) this.#release(id, follower, "wal-unreadable", { index: from, error });
+      },
+    });
+    follower.held = { hold, feed, termAt };
+    follower.released = undefined;
+    this.#scheduleCheck();
+  }
+
+  #release(id: bigint, follower: Follower, cause: SnapshotCause, details: object = {}): void {
+    if (cause !== "not-installed") {
+      const lag = humanSize(follower.held?.hold.lagBytes ?? 0);
+      const fields = { "remote-peer-id": formatId(id), cause, reason: snapshotCauses[cause].reason, lag };
+      this.#log.warn("stopped keeping the WAL for a follower", { ...fields, ...details });
+    }
+    follower.held = undefined;
+    follower.released = cause;
+  }
+
+  #scheduleCheck(): void {
+    if (this.#isCheckDue || this.#followers.size === 0) return;
+    this.#isCheckDue = true;
+    this.#parts.base.lifecycle.after(CHECK_MS, () => {
+      this.#isCheckDue = false;
+      const { progress } = this.#parts.base.consensus.node.status();
+      for (const [id, follower] of this.#followers) {
+        const current = progress.get(id);
+        if (current === undefined || this.#hasCaughtUp(follower, current)) this.#followers.delete(id);
+      }
+      this.#checkVolume();
+      this.#scheduleCheck();
+    });
+  }
+
+  #hasCaughtUp(follower: Follower, progress: Progress): boolean {
+    const { base, backend, receivedBytes } = this.#parts;
+    const firstIndex = base.bootstrapped.storage.firstIndex();
+    if (follower.held === undefined) return progress.state === "replicate" && progress.match >= firstIndex;
+    const outcome = follower.held.hold.check({
+      nowMs: base.platform.clock.monotonic(),
+      progress,
+      end: this.#end,
+      firstIndex,
+      databaseBytes: backend.size,
+      receivedBytes: receivedBytes(progress.id),
+    });
+    if (outcome !== undefined && outcome !== "caught-up") this.#release(progress.id, follower, outcome);
+    return outcome === "caught-up";
+  }
+
+  /** The kept segments take at most half of the space above the reserve. The database and its defragmentation need the rest. */
+  #checkVolume(): void {
+    const { volume } = this.#parts;
+    void volume.poll();
+    if (this.keptBytes === 0 || this.keptBytes <= volume.headroomBytes) return;
+    const { heldIndex } = this;
+    for (const [id, follower] of this.#followers) {
+      const details = { "kept-segments-size": humanSize(this.keptBytes) };
+      if (follower.held?.hold.index === heldIndex) this.#release(id, follower, "volume-full", details);
+    }
+    this.keptBytes = 0;
+    this.onPurgeNeeded();
+  }
+}
+
+/** @param starts - the first index of each term, in order. The last term has all later entries. */
+function termLookup(starts: readonly EntryId[]): (index: number) => number {
+  return (index) => starts.findLast((start) => start.index <= index)?.term ?? 0;
+}

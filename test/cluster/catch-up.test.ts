@@ -1,0 +1,185 @@
+/** A follower that is faster than the writes needs one snapshot at most, however much is written meanwhile. Otherwise the leader names the cause. */
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { DiskError } from "../../src/platform/disk.ts";
+import { sleep } from "../../src/platform/sleep.ts";
+import { SeededRandom } from "../../src/platform/virtual/index.ts";
+import { memberConfig } from "../../src/server/contract/config.ts";
+import { memoryBudget } from "../../src/server/contract/memory-budget.ts";
+import { Wal } from "../../src/storage/wal/wal.ts";
+import { DeleteRangeRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
+import { fullOr } from "../support/counts.ts";
+import { hashKv, propose, put } from "../support/member.ts";
+import { startServedCluster } from "../support/served-cluster.ts";
+
+const walDir = "/data/member/wal";
+const segmentSize = 256 << 10;
+const memory = { ...memoryBudget(undefined), raftLogBytes: 200_000, walReplayBytes: 250_000 };
+const space = { ...memberConfig({}).space, volumeReserveBytes: 1_000_000 };
+
+beforeEach(() => {
+  const open = Wal.open.bind(Wal);
+  vi.spyOn(Wal, "open").mockImplementation((disk, directory, from, options, before) =>
+    open(disk, directory, from, { ...options, segmentSize }, before),
+  );
+});
+afterEach(() => void vi.restoreAllMocks());
+
+/** The follower is down, and has missed 3 MB. */
+async function startScene(snapshotCatchUpEntries = 50) {
+  const served = await startServedCluster({ memory, space, maxWals: 2, snapshotCatchUpEntries });
+  const { cluster, leader, follower } = served;
+  const { clock, disk } = leader.virtual.platform;
+  cluster.crash(follower.virtual);
+  for (let key = 0; key < 60; key++) await cluster.run(put(leader.member, `old${key}`, "x".repeat(50_000)));
+  const load = { isOn: true, failures: 0 };
+  const count = (text: string): number => leader.virtual.lines.filter((line) => line.includes(text)).length;
+  return {
+    ...served,
+    load,
+    count,
+    link: cluster.internet.bandwidth(leader.virtual.host, follower.virtual.host),
+    snapshots: () => count("sending merged snapshot"),
+    segments: () => disk.list(walDir).filter((name) => name.endsWith(".wal")),
+    lag: () => leader.member.raft.appliedIndex - follower.member.raft.appliedIndex,
+    /** Most entries delete a long key that does not exist, so the database grows much more slowly than the WAL. */
+    writeSteadily: async (bytesPerMs: number, entryBytes = 20_000): Promise<void> => {
+      const request = DeleteRangeRequest.encode({
+        key: new Uint8Array(entryBytes).fill(1),
+        rangeEnd: new Uint8Array(),
+        prevKv: false,
+      }).finish();
+      for (let key = 0; load.isOn; key++) {
+        const writes = [propose(leader.member, "deleteRange", request), put(leader.member, `k${key % 50}`, `${key}`)];
+        Promise.all(writes).catch(() => load.failures++);
+        await sleep(clock, entryBytes / bytesPerMs);
+      }
+    },
+    /** Fails if that takes longer than `seconds`. */
+    until: async (what: string, seconds: number, isDone: () => boolean): Promise<void> => {
+      for (let waitedMs = 0; !isDone(); waitedMs += 100) {
+        expect(waitedMs, what).toBeLessThan(seconds * 1000);
+        await cluster.scheduler.runFor(100);
+      }
+    },
+  };
+}
+
+type Scene = Awaited<ReturnType<typeof startScene>>;
+
+async function expectEqualData({ load, leader, follower, cluster, until, lag }: Scene): Promise<void> {
+  load.isOn = false;
+  await cluster.scheduler.runFor(1000);
+  await until("the follower has every entry", 120, () => lag() === 0);
+  expect(hashKv(follower.member, 0)).toEqual(hashKv(leader.member, 0));
+  expect(load.failures).toBe(0);
+}
+
+const firstSeed = Number(process.env["QUORATE_SEED"] ?? 1);
+const seeds = Array.from({ length: fullOr(12, 3) }, (_, at) => firstSeed + at);
+
+test.each(seeds)("one snapshot is enough under steady writes, seed %d", { timeout: 60_000 }, async (seed) => {
+  const random = new SeededRandom(seed);
+  const scene = await startScene();
+  const { cluster, leader, follower, until, lag } = scene;
+  const bytesPerMs = 400 + random.below(400);
+  const isDiskSlow = random.below(3) === 0;
+  (isDiskSlow ? follower.virtual.drive.bandwidth : scene.link).bytesPerMs = bytesPerMs * (isDiskSlow ? 3 : 1);
+  void scene.writeSteadily(bytesPerMs * (0.15 + random.float() * 0.45), 10_000 + random.below(50_000));
+  const resume = follower.pauseAt("applyBeforeOpenSnapshot");
+  await cluster.run(cluster.start(follower.virtual));
+  await until("the installation begins", 30, () => follower.virtual.hasLogged('"applying snapshot"'));
+  await cluster.scheduler.runFor(10_000 + random.below(15_000));
+  expect(leader.member.committedLog.firstIndexInMemory).toBeGreaterThan(leader.member.raft.appliedIndex - 100);
+  resume();
+  await until("the installation ends", 30, () => follower.virtual.hasLogged('"applied snapshot"'));
+  if (random.below(2) === 0) {
+    await cluster.scheduler.runFor(random.below(2000));
+    cluster.crash(follower.virtual);
+    await cluster.run(cluster.start(follower.virtual));
+  }
+  await until("the follower catches up", 120, () => lag() < 10);
+  expect(scene.snapshots()).toBe(1);
+  await expectEqualData(scene);
+  await until("the WAL is purged", 70, () => scene.segments().length <= 4 && leader.member.catchUps.length === 0);
+});
+
+test("an idle leader serves entries whose commit index is not yet in its WAL", async () => {
+  const scene = await startScene();
+  const { cluster, leader, follower } = scene;
+  const resume = follower.pauseAt("applyBeforeOpenSnapshot");
+  await cluster.run(cluster.start(follower.virtual));
+  await scene.until("the installation begins", 30, () => follower.virtual.hasLogged('"applying snapshot"'));
+  await cluster.run(Promise.all([1, 2, 3, 4].map((key) => put(leader.member, `${key}`, "x".repeat(1_000_000)))));
+  resume();
+  await expectEqualData(scene);
+  expect(scene.snapshots()).toBe(1);
+});
+
+test("a follower whose disk hangs needs no snapshot while the entries are cheaper", async () => {
+  const scene = await startScene();
+  const { cluster, leader, follower } = scene;
+  await cluster.run(cluster.start(follower.virtual));
+  await scene.until("the follower catches up", 60, () => scene.lag() === 0 && leader.member.catchUps.length === 0);
+  const { disk } = follower.virtual.platform;
+  disk.times.isSyncStalled = true;
+  // The window of in-flight appends is full before the leader compacts its log.
+  await cluster.run(put(leader.member, "large", "x".repeat(1_100_000)));
+  for (let key = 0; key < 20; key++) await cluster.run(put(leader.member, `${key}`, "x".repeat(100_000)));
+  await cluster.scheduler.runFor(65_000);
+  expect(leader.member.catchUps).toMatchObject([{ snapshots: 0 }]);
+  disk.resumeSyncs();
+  await expectEqualData(scene);
+  expect(scene.snapshots()).toBe(1);
+});
+
+/** Each runs while the installation is paused, and resolves when the fault is over. */
+const faults: Record<string, (scene: Scene, resume: () => void) => Promise<void>> = {
+  async "too-slow"({ link, until, snapshots }, resume) {
+    link.bytesPerMs = 220;
+    resume();
+    await until("a second snapshot", 200, () => snapshots() === 2);
+    link.bytesPerMs = Infinity;
+  },
+  async "no-response"({ cluster, follower, until, segments }, resume) {
+    resume();
+    await until("the installation ends", 30, () => follower.virtual.hasLogged('"applied snapshot"'));
+    cluster.crash(follower.virtual);
+    await cluster.scheduler.runFor(20_000);
+    await until("the WAL is purged", 60, () => segments().length <= 4);
+    await cluster.run(cluster.start(follower.virtual));
+  },
+  async "volume-full"({ leader, until, count, segments }, resume) {
+    const { drive } = leader.virtual;
+    drive.capacity = drive.allocated + 11_000_000;
+    await until("the segments are released", 60, () => count("stopped keeping the WAL") > 0 && segments().length < 8);
+    drive.capacity = Infinity;
+    resume();
+  },
+  async "wal-unreadable"({ leader, until, count }, resume) {
+    const { disk } = leader.virtual.platform;
+    const open = disk.openAsync.bind(disk);
+    const failing = vi.spyOn(disk, "openAsync").mockImplementation((path, ...rest) => {
+      const isRead = path.endsWith(".wal") && rest[0] === "read";
+      return isRead ? Promise.reject(new DiskError("EIO", path, "I/O error")) : open(path, ...rest);
+    });
+    resume();
+    await until("the read fails", 30, () => count("stopped keeping the WAL") > 0);
+    failing.mockRestore();
+  },
+};
+
+test.each(Object.keys(faults))("the leader names the cause of a second snapshot: %s", async (cause) => {
+  const scene = await startScene(cause === "too-slow" ? 50 : 5000);
+  const { cluster, leader, follower } = scene;
+  void scene.writeSteadily(300);
+  const resume = follower.pauseAt("applyBeforeOpenSnapshot");
+  await cluster.run(cluster.start(follower.virtual));
+  await scene.until("the installation begins", 30, () => follower.virtual.hasLogged('"applying snapshot"'));
+  await cluster.scheduler.runFor(10_000);
+  await faults[cause](scene, resume);
+  await scene.until("a second snapshot", 60, () => scene.snapshots() === 2);
+  expect(leader.member.catchUps).toMatchObject([{ snapshots: 2, cause }]);
+  const warnings = leader.virtual.lines.filter((line) => line.includes("follower needs another snapshot"));
+  expect(warnings.map((line) => JSON.parse(line) as unknown)).toMatchObject([{ level: "warn", cause }]);
+  await expectEqualData(scene);
+});
