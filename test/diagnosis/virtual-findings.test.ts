@@ -8,12 +8,13 @@ import type { ClusterAccess } from "../../src/tools/diagnosis/connections.ts";
 import { diagnose } from "../../src/tools/diagnosis/diagnose.ts";
 import { Inspector } from "../../src/tools/diagnosis/inspector.ts";
 import { Metrics } from "../../src/base/metrics-reader.ts";
-import type { Observation, ObservedMember } from "../../src/tools/diagnosis/observation.ts";
+import { isLeader, type Observation, type ObservedMember } from "../../src/tools/diagnosis/observation.ts";
 import type { Diagnosis, Finding, HistoryPoint } from "../../src/tools/diagnosis/types.ts";
 import { NetworkError } from "../../src/platform/network.ts";
 import { Code, reasons } from "../../src/wire/errors.ts";
 import { AlarmRequest, CompactionRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { DescribeResponse } from "../../src/wire/gen/quoratepb/host.ts";
+import { snapshotCauses } from "../../src/wire/snapshot-causes.ts";
 import { everyNth } from "../support/counts.ts";
 import { flipBit } from "../support/flip-bit.ts";
 import { memberOf, withoutCpuStarvation, write } from "../support/lost-volumes.ts";
@@ -113,6 +114,32 @@ describe("a cluster of three", () => {
   });
 
   afterAll(() => fleet.close());
+
+  test.each([true, false])("explains a member that receives snapshots (learner: %s)", async (isLearner) => {
+    const observation = await observe(inspectorOf(["m1"]));
+    const leader = observation.members.find(isLeader)!;
+    const [follower, other] = observation.members.filter((member) => member !== leader);
+    const unstarted = { endpoint: undefined, status: undefined, metrics: undefined, error: "it has never started" };
+    const findingsWith = (name: string, labels: string, value: number): Finding[] => {
+      const metrics = new Metrics(`${leader.metrics?.text}\n${name}{To="${follower.id}"${labels}} ${value}\n`);
+      const members = [{ ...leader, metrics }, { ...follower, ...unstarted, isLearner, hasQuorum: false }, other];
+      return diagnose({ ...observation, members }).findings.filter(({ members: names }) => names[0] === follower.name);
+    };
+    for (const name of ["etcd_network_snapshot_send_inflights_total", "quorate_server_follower_lag_bytes"]) {
+      const text = JSON.stringify(findingsWith(name, "", 1));
+      expect(text).toContain(`${follower.name} is catching up`);
+      expect(text).not.toContain("never s");
+    }
+    const repeatsWith = (cause: string, count: number): Finding[] =>
+      findingsWith("quorate_server_follower_snapshots", `,cause="${cause}"`, count).filter(
+        ({ check }) => check === "lagging-member",
+      );
+    expect(repeatsWith("none", 1)).toEqual([]);
+    for (const [cause, { reason, advice }] of Object.entries(snapshotCauses)) {
+      const summary = `${follower.name} has not caught up after 3 snapshots`;
+      expect(repeatsWith(cause, 3)).toMatchObject([{ summary, advice, evidence: [expect.stringContaining(reason)] }]);
+    }
+  });
 
   test("reports memory waiters and recent evictions, as a warning only together with a symptom", async () => {
     const observation = await observe(inspectorOf(["m1"]));

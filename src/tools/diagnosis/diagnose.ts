@@ -15,6 +15,7 @@ import { checkDisks } from "./checks/disks.ts";
 import { checkElections } from "./checks/elections.ts";
 import { checkClusterIds, checkEndpoints } from "./checks/endpoints.ts";
 import { checkCompaction } from "./checks/history.ts";
+import { checkRepeatedSnapshots } from "./checks/catch-up.ts";
 import { checkLearners } from "./checks/learners.ts";
 import { checkLinks } from "./checks/links.ts";
 import { checkLag, checkVersions } from "./checks/members.ts";
@@ -53,6 +54,7 @@ const checks: readonly ((observation: Observation, options: CheckOptions) => Dra
   checkBrokenLinks,
   checkLinks,
   checkRejections,
+  checkRepeatedSnapshots,
   checkLag,
   checkElections,
   checkClocks,

@@ -4,6 +4,7 @@ import { commitIndexOf, type Observation, type ObservedMember, summarize } from 
 import { asTable, connected } from "../shell.ts";
 import { duration, printableError } from "../text.ts";
 import type { Step } from "../types.ts";
+import { describeCatchUp } from "./catch-up.ts";
 import type { ConsistencyOptions } from "./consistency.ts";
 import { snapshotBackoffMs } from "./copies.ts";
 import { isLagging } from "./members.ts";
@@ -33,6 +34,16 @@ function describe(
       advice:
         "Its server log has the cause, such as a full disk or a leader whose data differs from the other voters'.",
       steps: [logStep(member, observation), removalStep(id, observation)],
+    };
+  }
+  const catchUp = describeCatchUp(member, observation);
+  if (status === undefined && catchUp !== undefined) {
+    return {
+      severity: "info",
+      summary: `The learner ${name} is catching up`,
+      evidence: [catchUp],
+      advice: "It serves when it has caught up.",
+      steps: [logStep(member, observation)],
     };
   }
   if (status === undefined) {

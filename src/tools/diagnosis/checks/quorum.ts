@@ -9,6 +9,7 @@ import { counted, listNames, printableEndpoint, printableError } from "../text.t
 import { connected } from "../shell.ts";
 import { isOtherCluster, isTimeout } from "../survey.ts";
 import type { Step } from "../types.ts";
+import { describeCatchUp } from "./catch-up.ts";
 import { isDisplaced } from "./data-directory.ts";
 import {
   byRisk,
@@ -178,6 +179,12 @@ export function checkReachability(observation: Observation): Draft[] {
     const link = peers.length === 0 ? "no peer reports a connection to it" : `connected to ${listNames(peers)}`;
     const evidence = [describeState(member), link];
     const finding = { check: "unreachable-member", severity: "warning", members: [name], evidence } as const;
+    const catchUp = describeCatchUp(member, observation);
+    if (catchUp !== undefined) {
+      const advice = "It serves when it has caught up. Stop no other member until then.";
+      const steps = [logStep(member, observation)];
+      return [{ ...finding, summary: `${name} is catching up`, evidence: [catchUp], advice, steps }];
+    }
     if (isRunning(member)) {
       const advice = "Check the network and the certificates of its peer URL, and its server log.";
       return [
