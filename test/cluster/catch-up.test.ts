@@ -115,14 +115,15 @@ test("an idle leader serves entries whose commit index is not yet in its WAL", a
   expect(scene.snapshots()).toBe(1);
 });
 
-test("a follower whose disk hangs needs no snapshot while the entries are cheaper", async () => {
-  const scene = await startScene();
+test.each([0, 1100])("a follower needs no snapshot after its disk hangs at %d small entries", async (count) => {
+  const scene = await startScene(2);
   const { cluster, leader, follower } = scene;
   await cluster.run(cluster.start(follower.virtual));
   await scene.until("the follower catches up", 60, () => scene.lag() === 0 && leader.member.catchUps.length === 0);
   const { disk } = follower.virtual.platform;
   disk.times.isSyncStalled = true;
-  // The window of in-flight appends is full before the leader compacts its log.
+  await cluster.run(Promise.all(Array.from({ length: count }, (_, key) => put(leader.member, `${key}`, ""))));
+  // This fills the window of in-flight appends.
   await cluster.run(put(leader.member, "large", "x".repeat(1_100_000)));
   for (let key = 0; key < 20; key++) await cluster.run(put(leader.member, `${key}`, "x".repeat(100_000)));
   await cluster.scheduler.runFor(65_000);

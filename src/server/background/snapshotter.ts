@@ -53,9 +53,9 @@ const FAILED_SCANS_MAX = 3;
 /** Keeps entries in the WAL for followers that catch up; see cluster/catch-up/. */
 export interface CatchUpLog {
   readonly heldIndex: number;
-  keptBytes: number;
   onPurgeNeeded: () => void;
   beforeCompaction(index: number): void;
+  afterPurge(keptBytes: number): Promise<void>;
 }
 
 export interface SnapshotterParts {
@@ -253,8 +253,8 @@ export class Snapshotter {
     const { config, dirs, log, wal, catchUp } = this.#parts;
     if (config.maxWals === 0) return true;
     const { purged, keptCount, isComplete } = await wal.purge(config.maxWals, catchUp.heldIndex);
-    catchUp.keptBytes = keptCount * wal.segmentSize;
     for (const name of purged) log.info("purged", { path: join(dirs.walDir, name) });
+    await catchUp.afterPurge(keptCount * wal.segmentSize);
     return isComplete;
   }
 

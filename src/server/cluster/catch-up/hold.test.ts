@@ -51,7 +51,11 @@ test("a follower that is slower than the writes is given up once a snapshot is c
   expect(run({ ...small, takenBytes: 5 * MB })).toMatchObject({ outcome: "too-slow", second: 34 });
 });
 
-test("a follower is not given up while etcd would have its entries", () => {
+test("large entries do not let a slow follower lag further", () => {
+  expect(run({ ...small, takenBytes: 2 * MB, entryBytes: MB })?.peakBytes).toBeLessThan(250 * MB);
+});
+
+test("a long installation is not given up while etcd would have its entries", () => {
   const result = run({ ...small, installSeconds: 700, takenBytes: 50 * MB, entryBytes: MB });
   expect(result?.outcome).toBe("caught-up");
 });

@@ -5,7 +5,7 @@
  *     any lag               any lag, for a limited time; then no more than the highest so far
  *
  * Catching up has no time limit, so a follower that is faster than the writes finishes, however small its margin. A lag is never
- * too large while its entries are cheaper than a snapshot, or while etcd would have them in memory.
+ * too large while its entries are cheaper than a snapshot.
  */
 import { connectionTimeoutMs } from "../../../http1/limits.ts";
 import { databaseScanMs } from "../../../peer/limits.ts";
@@ -18,8 +18,9 @@ const GRACE_MS = 30_000;
 const SCANS_PER_START = 2;
 
 export interface HoldLimits {
-  /** `--snapshot-catchup-entries`. */
+  /** An installation may continue while the lag is within this, because etcd's leader has that many entries in memory. */
   readonly lagEntries: number;
+  /** The lag that any follower may have. */
   readonly lagBytes: number;
 }
 
@@ -48,8 +49,10 @@ export class Hold {
   isResponding = true;
   readonly #limits: HoldLimits;
   readonly #beganMs: number;
-  /** When a transfer was last seen in flight; undefined for a follower that only lags. */
-  #transferMs: number | undefined;
+  /** When a transfer was last seen in flight, and the last index then. Undefined for a follower that only lags. */
+  #transfer: { readonly atMs: number; readonly index: number } | undefined;
+  /** When the time for the installation ends. */
+  #deadlineMs = -Infinity;
   #heard = { bytes: -1, atMs: 0 };
   #peakLagBytes = 0;
   /** The ends of the log at earlier checks, from the last one that the follower has reached. */
@@ -59,7 +62,7 @@ export class Hold {
     this.index = index;
     this.#limits = limits;
     this.#beganMs = nowMs;
-    this.#transferMs = hasSnapshot ? nowMs : undefined;
+    this.#transfer = hasSnapshot ? { atMs: nowMs, index: end.index } : undefined;
     this.#ends = [end];
   }
 
@@ -74,18 +77,17 @@ export class Hold {
     const previousEnd = this.#ends[this.#ends.length - 1];
     const isSending = progress.state === "snapshot";
     this.#advance(progress.match, end);
-    if (isSending) this.#transferMs = nowMs;
+    if (isSending) this.#transfer = { atMs: nowMs, index: end.index };
     if (isSending || receivedBytes !== this.#heard.bytes) this.#heard = { bytes: receivedBytes, atMs: nowMs };
     const silentMs = nowMs - this.#heard.atMs;
     this.isResponding = silentMs < connectionTimeoutMs;
-    if (this.#isInstallationTime(facts)) this.#peakLagBytes = Math.max(this.#peakLagBytes, this.lagBytes);
+    this.#extendDeadline(facts);
+    if (nowMs <= this.#deadlineMs) this.#peakLagBytes = Math.max(this.#peakLagBytes, this.lagBytes);
     if (progress.next <= this.index) return "not-installed";
-    if (this.#transferMs !== undefined && nowMs - this.#transferMs < GRACE_MS) return undefined;
+    if (this.#transfer !== undefined && nowMs - this.#transfer.atMs < GRACE_MS) return undefined;
     if (progress.match >= Math.max(previousEnd.index, firstIndex - 1)) return "caught-up";
     if (silentMs >= GRACE_MS + SCANS_PER_START * databaseScanMs(databaseBytes)) return "no-response";
-    const { lagEntries, lagBytes } = this.#limits;
-    const isFar = this.lagBytes > Math.max(this.#peakLagBytes, databaseBytes, lagBytes);
-    if (!isFar || end.index - this.index <= lagEntries) return undefined;
+    if (this.lagBytes <= Math.max(this.#peakLagBytes, databaseBytes, this.#limits.lagBytes)) return undefined;
     return this.isResponding ? "too-slow" : "no-response";
   }
 
@@ -96,10 +98,13 @@ export class Hold {
     while (ends.length > 1 && ends[1].index <= this.index) ends.shift();
   }
 
-  /** A transfer that took longer than a scan shows that the follower's disk may be that slow. */
-  #isInstallationTime({ nowMs, databaseBytes }: HoldFacts): boolean {
-    if (this.#transferMs === undefined) return false;
-    const scanMs = Math.max(databaseScanMs(databaseBytes), this.#transferMs - this.#beganMs);
-    return nowMs - this.#transferMs <= GRACE_MS + SCANS_PER_START * scanMs;
+  #extendDeadline({ nowMs, progress, end, databaseBytes }: HoldFacts): void {
+    if (this.#transfer === undefined) return;
+    const { atMs, index } = this.#transfer;
+    // A transfer that took longer than a scan shows that the follower's disk may be that slow.
+    const scanMs = Math.max(databaseScanMs(databaseBytes), atMs - this.#beganMs);
+    const isInstalling = progress.match < index && end.index - this.index <= this.#limits.lagEntries;
+    const installedMs = Math.max(atMs + SCANS_PER_START * scanMs, isInstalling ? nowMs : 0);
+    this.#deadlineMs = Math.max(this.#deadlineMs, installedMs + GRACE_MS);
   }
 }

@@ -47,14 +47,13 @@ interface Follower {
 }
 
 export class WalCatchUp implements CompactedLog {
-  /** Called when segments are no longer needed and the volume is short of space. */
+  /** Called when the kept segments may take too much of the volume. */
   onPurgeNeeded: () => void = () => undefined;
-  /** The size of the segments that the last purge kept only for {@link heldIndex}. */
-  keptBytes = 0;
   readonly #parts: WalCatchUpParts;
   readonly #log: Logger;
   readonly #byId = new Map<bigint, Follower>();
   #term = 0;
+  #keptBytes = 0;
   #isCheckDue = false;
 
   constructor(parts: WalCatchUpParts) {
@@ -80,10 +79,28 @@ export class WalCatchUp implements CompactedLog {
   beforeCompaction(index: number): void {
     const { consensus, bootstrapped } = this.#parts.base;
     const offset = bootstrapped.storage.firstIndex() - 1;
-    for (const { id, inflights, match } of consensus.node.status().progress.values()) {
-      const losesEntries = inflights.isFullByBytes && match >= offset && match < index;
-      if (losesEntries && this.#followers.get(id)?.held === undefined) this.#hold(id, match, false);
+    for (const { id, inflights, match, next } of consensus.node.status().progress.values()) {
+      const heldIndex = Math.max(match, offset);
+      const losesEntries = inflights.isFullByBytes && next > offset && heldIndex < index;
+      if (losesEntries && this.#followers.get(id)?.held === undefined) this.#hold(id, heldIndex, false);
     }
+  }
+
+  /**
+   * Call after a purge. The kept segments may take half of the space above the reserve; the database and its defragmentation
+   * need the rest.
+   *
+   * @param keptBytes - the size of the segments that stayed only because of {@link heldIndex}.
+   */
+  async afterPurge(keptBytes: number): Promise<void> {
+    this.#keptBytes = keptBytes;
+    if (keptBytes === 0) return;
+    await this.#parts.volume.poll();
+    if (!this.#isShortOfSpace) return;
+    const { heldIndex } = this;
+    const details = { "kept-segments-size": humanSize(keptBytes) };
+    for (const [id, follower] of this.#followers)
+      if (follower.held?.hold.index === heldIndex) this.#release(id, follower, "volume-full", details);
   }
 
   snapshotRequested(id: bigint, index: number): void {
@@ -115,6 +132,10 @@ export class WalCatchUp implements CompactedLog {
     if (!node.isLeader || node.term !== this.#term) this.#byId.clear();
     this.#term = node.term;
     return this.#byId;
+  }
+
+  get #isShortOfSpace(): boolean {
+    return this.#keptBytes > Math.max(0, this.#parts.volume.headroomBytes);
   }
 
   get #end(): LogEnd {
@@ -177,7 +198,8 @@ export class WalCatchUp implements CompactedLog {
         const current = progress.get(id);
         if (current === undefined || this.#hasCaughtUp(follower, current)) this.#followers.delete(id);
       }
-      this.#checkVolume();
+      if (this.#isShortOfSpace) this.onPurgeNeeded();
+      else if (this.#keptBytes > 0) void this.#parts.volume.poll();
       this.#scheduleCheck();
     });
   }
@@ -196,20 +218,6 @@ export class WalCatchUp implements CompactedLog {
     });
     if (outcome !== undefined && outcome !== "caught-up") this.#release(progress.id, follower, outcome);
     return outcome === "caught-up";
-  }
-
-  /** The kept segments take at most half of the space above the reserve. The database and its defragmentation need the rest. */
-  #checkVolume(): void {
-    const { volume } = this.#parts;
-    void volume.poll();
-    if (this.keptBytes === 0 || this.keptBytes <= volume.headroomBytes) return;
-    const { heldIndex } = this;
-    for (const [id, follower] of this.#followers) {
-      const details = { "kept-segments-size": humanSize(this.keptBytes) };
-      if (follower.held?.hold.index === heldIndex) this.#release(id, follower, "volume-full", details);
-    }
-    this.keptBytes = 0;
-    this.onPurgeNeeded();
   }
 }
 
