@@ -8,6 +8,7 @@ import { shrink } from "./cli/shrink.ts";
 import { formatReport } from "./cli/report.ts";
 import { runSwarm } from "./cli/swarm.ts";
 import { type MutationName, mutations } from "./mutations/mutations.ts";
+import type { Plan } from "./plan/plan.ts";
 import { readPlan, saveFailingPlan } from "./plan/plan-file.ts";
 
 /** A mutation counts as not caught after this many seeds. */
@@ -33,9 +34,11 @@ function serveAsWorker(): Promise<number> {
 }
 
 async function runOne(options: Options): Promise<number> {
-  const { seed, minutes, members, mutation, applyAhead, verbose } = options;
+  const { seed, minutes, members, mutation, applyAhead, load, verbose } = options;
   const plan =
-    options.plan === undefined ? planOf({ seed, minutes, members, mutation, applyAhead }) : readPlan(options.plan);
+    options.plan === undefined
+      ? planOf({ seed, minutes, members, mutation, applyAhead, load })
+      : readPlan(options.plan);
   const started = performance.now();
   const result = await runPlan(plan, mutation, {
     verbose,
@@ -79,7 +82,7 @@ async function runOne(options: Options): Promise<number> {
   const deadline = performance.now() + options.shrinkMs;
   const shortest = await shrink(plan, result, (candidate) => runPlan(candidate, mutation, { verbose }), deadline);
   print(
-    `FAILED; minimized to ${shortest.plan.faults.length} of ${plan.faults.length} faults (${shortest.runs} runs to shrink):`,
+    `FAILED; minimized to ${stepsOf(shortest.plan)} of ${stepsOf(plan)} faults and operations (${shortest.runs} runs to shrink):`,
   );
   print(formatReport(shortest.plan, shortest.result, verbose));
   const planFile = saveFailingPlan(shortest.plan);
@@ -92,7 +95,7 @@ async function runOne(options: Options): Promise<number> {
 }
 
 async function runMany(options: Options): Promise<number> {
-  const { seed: first, seeds, minutes, members, mutation, applyAhead, workers, timeLimitMs } = options;
+  const { seed: first, seeds, minutes, members, mutation, applyAhead, load, workers, timeLimitMs } = options;
   const started = performance.now();
   const summaries: Summary[] = [];
   const failures: Summary[] = [];
@@ -104,7 +107,7 @@ async function runMany(options: Options): Promise<number> {
     workers,
     next: () => {
       if (scheduled >= seeds || performance.now() - started > timeLimitMs) return undefined;
-      return { seed: first + scheduled++, minutes, members, mutation, applyAhead };
+      return { seed: first + scheduled++, minutes, members, mutation, applyAhead, load };
     },
     onSummary: (summary) => {
       summaries.push(summary);
@@ -192,6 +195,10 @@ async function reportMutations(options: Options): Promise<number> {
   return missed > 0 || caught.size === 0 ? 1 : 0;
 }
 
+function stepsOf({ faults, load }: Plan): number {
+  return faults.length + (load?.operations.length ?? 0);
+}
+
 function totalMs(summaries: readonly Summary[]): number {
   return sum(summaries, "virtualMs");
 }
@@ -206,6 +213,6 @@ function print(line: string): void {
 
 process.exit(await main());
 
-function planFlags({ members, applyAhead }: Options): string {
-  return `${members === undefined ? "" : ` --members ${members}`}${applyAhead === true ? " --apply-ahead" : ""}`;
+function planFlags({ members, applyAhead, load }: Options): string {
+  return `${members === undefined ? "" : ` --members ${members}`}${applyAhead === true ? " --apply-ahead" : ""}${load === true ? " --load" : ""}`;
 }

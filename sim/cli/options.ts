@@ -15,6 +15,7 @@ observers saw. Exit code 0: no violation; 1: a violation, or an undecided search
   --minutes M         simulated minutes of faults in each run; default 1
   --members N         initial size of the cluster; default: 1 to 5, drawn from the seed
   --apply-ahead       every run has members with --quorate-apply-ahead; default: every second run from seed 2000 on
+  --load              every run has a steady load over slow disks or links; default: every fourth run from seed 3000 on
   --workers K         worker processes; default: one per core
   --time-limit S      start no run after S seconds of real time
   --mutation NAME     install this mutation (a deliberate bug)
@@ -33,6 +34,7 @@ export interface Options {
   readonly minutes: number;
   readonly members: number | undefined;
   readonly applyAhead: true | undefined;
+  readonly load: true | undefined;
   readonly workers: number;
   readonly timeLimitMs: number;
   readonly mutation: MutationName | undefined;
@@ -56,6 +58,7 @@ export function parseOptions(args: readonly string[]): Options {
       minutes: { type: "string", default: "1" },
       members: { type: "string" },
       "apply-ahead": { type: "boolean", default: false },
+      load: { type: "boolean", default: false },
       workers: { type: "string", default: String(availableParallelism()) },
       "time-limit": { type: "string", default: "Infinity" },
       mutation: { type: "string" },
@@ -71,6 +74,7 @@ export function parseOptions(args: readonly string[]): Options {
   });
   return {
     applyAhead: values["apply-ahead"] || undefined,
+    load: values.load || undefined,
     seed: values.seed === "random" ? randomInt(2 ** 30) : number("seed", values.seed),
     seeds: number("seeds", values.seeds),
     minutes: number("minutes", values.minutes),

@@ -16,6 +16,10 @@ export function formatReport(plan: Plan, { violations, eventLog, logs }: Simulat
       `${plan.libraryUsers.length} client library users`,
   );
   lines.push(`flags: ${plan.flags.join(" ")}`);
+  if (plan.load !== undefined) {
+    const { load, memory, applyAhead } = plan;
+    lines.push(`load: ${JSON.stringify({ ...load, operations: undefined, memory, applyAhead })}`);
+  }
   lines.push(
     "events:",
     ...(eventLog.length > 0 ? eventLog : plan.faults.map(describeFault)).map((line) => `  ${line}`),

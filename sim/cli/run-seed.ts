@@ -1,6 +1,7 @@
 /** Runs one seed, and returns a summary that can be sent between processes. */
 import type { Mutation } from "../mutations/mutation.ts";
 import { mutations, type MutationName } from "../mutations/mutations.ts";
+import { drawLoadPlan, isLoadSeed } from "../plan/draw-load.ts";
 import { drawPlan } from "../plan/draw.ts";
 import type { Plan } from "../plan/plan.ts";
 import type { SimulationOptions, SimulationResult } from "../run/simulation-result.ts";
@@ -13,6 +14,8 @@ export interface Task {
   readonly mutation: MutationName | undefined;
   /** Every plan has members that apply ahead. */
   readonly applyAhead?: true | undefined;
+  /** Every plan has a steady load instead of faults. */
+  readonly load?: true | undefined;
 }
 
 export interface Summary extends Task {
@@ -27,8 +30,10 @@ export interface Summary extends Task {
   readonly violations: readonly string[];
 }
 
-export function planOf({ seed, minutes, members, mutation, applyAhead }: Task): Plan {
+export function planOf({ seed, minutes, members, mutation, applyAhead, load }: Task): Plan {
   const definition: Mutation | undefined = mutation === undefined ? undefined : mutations[mutation];
+  const hasLoad = definition === undefined ? isLoadSeed(seed) : definition.load !== undefined;
+  if (load ?? hasLoad) return drawLoadPlan({ seed, minutes, members, applyAhead, ...definition?.load });
   // Most mutations are detectable only in a cluster that tolerates a failed member.
   const hinted = definition === undefined ? undefined : (definition.hints?.members ?? (seed % 4 === 0 ? 5 : 3));
   return drawPlan({

@@ -1,4 +1,4 @@
-/** Minimizes a failing plan (less time, fewer faults, fewer clients) while the same checker still fails. */
+/** Minimizes a failing plan (less time, fewer faults and operations, fewer clients) while the same checker still fails. */
 import type { Plan } from "../plan/plan.ts";
 import type { SimulationResult } from "../run/simulation-result.ts";
 
@@ -52,6 +52,11 @@ export async function shrink(
       const fewer = [...faults.slice(0, start), ...faults.slice(start + size)];
       if (!(await attempt({ ...best.plan, faults: fewer }))) start += size;
     }
+  }
+  for (let index = (plan.load?.operations.length ?? 0) - 1; index >= 0; index--) {
+    const { load } = best.plan;
+    const operations = load?.operations.filter((_, place) => place !== index) ?? [];
+    await attempt({ ...best.plan, load: load && { ...load, operations } });
   }
   for (const list of clientLists) {
     for (let index = (best.plan[list]?.length ?? 0) - 1; index >= 0; index--) {

@@ -17,6 +17,7 @@ import type {
   WatchEvent,
   WatchMessage,
 } from "./history.ts";
+import { abbreviate, expand } from "./padding.ts";
 
 /** Bytes of a key or value; each character is a byte. */
 export function toBytes(text: string): Uint8Array {
@@ -41,7 +42,7 @@ export function toRangeMessage(request: RangeRequest): rpc.RangeRequest {
 export function toPutMessage({ key, value, lease, ignoresValue }: PutRequest): rpc.PutRequest {
   return rpc.PutRequest.fromPartial({
     key: toBytes(key),
-    value: toBytes(value),
+    value: expand(value) ?? toBytes(value),
     lease: BigInt(lease ?? 0),
     prevKv: true,
     ignoreValue: ignoresValue === true,
@@ -117,7 +118,7 @@ function fromOperation({ responseRange, responsePut, responseDeleteRange, respon
 export function toPair({ key, value, createRevision, modRevision, version, lease }: KeyValue): Pair {
   return {
     key: toText(key),
-    value: toText(value),
+    value: abbreviate(value) ?? toText(value),
     createRevision: Number(createRevision),
     modRevision: Number(modRevision),
     version: Number(version),

@@ -7,6 +7,7 @@ import { buckets } from "../../src/storage/backend/bucket.ts";
 import { metaKeys } from "../../src/storage/backend/schema.ts";
 import type { OptionalInvariant } from "../checkers/raft-invariants.ts";
 import type { ClusterFaultKind } from "../plan/cluster-faults.ts";
+import type { LoadOptions } from "../plan/draw-load.ts";
 import type { DrawOptions } from "../plan/draw.ts";
 import { type Undo, wrap } from "../world/wrap.ts";
 
@@ -17,6 +18,8 @@ export interface Mutation {
   install(): Undo;
   /** Plan options that trigger the bug often enough. */
   readonly hints?: PlanHints;
+  /** The bug needs a plan with a steady load, which these options replace the hints for. */
+  readonly load?: Partial<Omit<LoadOptions, "seed" | "minutes">>;
   /** Disabled, so that the mutation shows that the clients detect the bug too. */
   readonly disabledInvariant?: OptionalInvariant;
 }

@@ -6,6 +6,7 @@ import type { FailpointName } from "../../src/base/failpoints.ts";
 import type { MemoryBudget } from "../../src/server/contract/memory-budget.ts";
 import type { Age } from "../age/age.ts";
 import type { StoreFault } from "../world/backup-store.ts";
+import type { Load } from "./load.ts";
 
 /** The machine that a fault affects: an index (modulo the number of machines), or its current role. */
 export type Target = number | "leader" | "firstFollower" | "lastFollower";
@@ -188,6 +189,8 @@ export interface Plan {
   /** Whether the members back up continuously, and restores are checked at the end. */
   readonly hasBackup?: boolean | undefined;
   readonly faults: readonly Fault[];
+  /** A steady load. It prolongs the fault phase until its operations have ended. */
+  readonly load?: Load | undefined;
   /** Member flags, with limits so small that the run reaches them. */
   readonly flags: readonly string[];
   /** Whether a machine has `--quorate-apply-ahead`, by its position modulo the length. */

@@ -28,6 +28,10 @@ export const clientIds = {
   restore: 901,
   operator: 902,
   stoppedWaiters: 905,
+  steadyWriter: 906,
+  bulkWriter: 907,
+  waitProbe: 908,
+  loadOperations: 909,
   removedMember: 910,
   remainingMember: 911,
 } as const;
@@ -175,13 +179,13 @@ export class Clients {
 
   /** The dependencies of a workload that moves between members and runs until the faults end. */
   #workloadParts(id: number, seed: number): KvClientParts {
-    const { plan, world } = this.#parts;
+    const { world, state } = this.#parts;
     return {
       id,
       random: new SeededRandom(seed),
       connect: this.#connector(id),
       sleep: (ms) => world.sleep(ms),
-      isOver: () => world.nowMs >= plan.durationMs,
+      isOver: () => world.nowMs >= state.workloadEndMs,
     };
   }
 

@@ -143,8 +143,15 @@ export class Operator {
   /** Adds a learner, starts it, and promotes it when it has caught up, but not before `learnsForMs`. */
   async grow(learnsForMs = 0): Promise<void> {
     if (this.machines.length >= membersMax) return;
+    const machine = await this.addLearner();
+    await this.#parts.world.sleep(learnsForMs);
+    await this.promote(machine);
+  }
+
+  /** @returns its machine, which has just been booted. */
+  async addLearner(): Promise<Machine> {
     const { world, flagsOf } = this.#parts;
-    const machine = world.addMachine(`m${world.machines.length + 1}`);
+    const machine = world.addMachine(world.nextMachineName);
     await this.#withRetries(async (client) => {
       if ((await this.#memberOf(machine)) !== undefined) return; // an earlier attempt succeeded, but its response was lost
       await client.call(
@@ -160,7 +167,10 @@ export class Operator {
     this.machines.push(machine);
     this.#nonVoters.add(machine);
     void machine.boot();
-    await world.sleep(learnsForMs);
+    return machine;
+  }
+
+  async promote(machine: Machine): Promise<void> {
     await this.#withRetries(async (client) => {
       const member = await this.#memberOf(machine);
       if (member?.isLearner !== true) return;
@@ -318,10 +328,10 @@ export class Operator {
   }
 
   /** Takes a backup like `etcdctl snapshot save`, verifies it like `etcdutl snapshot status`, and restores it. */
-  async backUp(machine: Machine): Promise<void> {
+  async backUp(machine: Machine, client = this.clientOf(machine), timeoutMs = 30_000): Promise<void> {
     const { world, report, onRestored } = this.#parts;
     const call = world.nowMs;
-    const stream = await this.clientOf(machine).open(methods.snapshot, { timeoutMs: 30_000 });
+    const stream = await client.open(methods.snapshot, { timeoutMs });
     await stream.send({});
     stream.halfClose();
     const blobs: Uint8Array[] = [];

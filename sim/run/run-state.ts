@@ -13,6 +13,8 @@ export class RunState {
   failedAtMs: number | undefined;
   /** Set when the members are shut down. They are not restarted after that, and the watchers and the operator stop. */
   isOver = false;
+  /** The workloads run until then. */
+  workloadEndMs = Infinity;
   readonly #world: World;
   readonly #raft: RaftInvariants;
 

@@ -16,6 +16,7 @@ import { checkAbandonedKeys } from "../checkers/abandoned-keys.ts";
 import { checkHistory } from "../checkers/check-history.ts";
 import { checkHeaderTerms } from "../checkers/header-terms.ts";
 import { checkLocks } from "../checkers/locks.ts";
+import { checkProgress } from "../checkers/progress.ts";
 import { RaftInvariants } from "../checkers/raft-invariants.ts";
 import type { Violation, WatchEvent } from "../history/history.ts";
 import type { Waiter } from "../history/lock-history.ts";
@@ -36,6 +37,7 @@ import { World } from "../world/world.ts";
 import { type Undo, wrap } from "../world/wrap.ts";
 import { clientIds, Clients } from "./clients.ts";
 import { FinalChecks, leaseSlackMs } from "./final-checks.ts";
+import { LoadPhase } from "./load-phase.ts";
 import { Nemesis } from "./nemesis.ts";
 import { Operator } from "./operator.ts";
 import { OverQuotaApplies } from "./over-quota.ts";
@@ -90,6 +92,7 @@ class Simulation {
   readonly #lockCalls = new LockCallObserver();
   readonly #overQuota = new OverQuotaApplies();
   readonly #oldStart: OldStart | undefined;
+  readonly #load: LoadPhase | undefined;
   #isUndecided = false;
 
   constructor(plan: Plan, options: SimulationOptions) {
@@ -139,6 +142,8 @@ class Simulation {
     this.#clients = clients;
     this.#operator = operator;
     this.#nemesis = new Nemesis({ world, operator, logEvent, report });
+    const { load, durationMs } = plan;
+    this.#load = load && new LoadPhase({ load, durationMs, world, state, operator, clients });
     const onQuiet = (): void => this.#checkAbandonedKeys();
     this.#finalChecks = new FinalChecks({ plan, world, state, operator, clients, random, onQuiet });
   }
@@ -164,6 +169,7 @@ class Simulation {
       this.#overQuota.observe(now),
       this.#collideIds(),
       ...(this.#oldStart?.install() ?? []),
+      ...(this.#load === undefined ? [] : [this.#load.observe()]),
     ];
   }
 
@@ -174,7 +180,14 @@ class Simulation {
     for (const machine of this.#operator.machines) void machine.boot();
     this.#nemesis.schedule(this.#plan.faults);
     const work = this.#clients.start();
-    await state.runUntil(() => world.nowMs >= this.#plan.durationMs);
+    if (this.#load === undefined) {
+      state.workloadEndMs = this.#plan.durationMs;
+      await state.runUntil(() => world.nowMs >= state.workloadEndMs);
+    } else {
+      const history = await this.#load.run();
+      state.workloadEndMs = world.nowMs;
+      for (const violation of history === undefined ? [] : checkProgress(history)) state.report(violation);
+    }
     if (!state.hasFailed) {
       this.#nemesis.end();
       state.eventLog.push(`[${world.nowMs.toFixed(0)}] the faults are over`);

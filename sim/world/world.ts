@@ -70,6 +70,10 @@ export class World {
     this.#options.onTrace?.(`${this.nowMs} ${text}`);
   }
 
+  get nextMachineName(): string {
+    return `m${this.machines.length + 1}`;
+  }
+
   addMachine(name: string): Machine {
     const position = this.machines.length + 1;
     const machine = new Machine({
@@ -88,7 +92,7 @@ export class World {
   }
 
   /** Creates a client on its own host. */
-  connect(endpoints: readonly string[]): { client: Client; platform: VirtualPlatform } {
+  connect(endpoints: readonly string[]): { client: Client; platform: VirtualPlatform; host: string } {
     const number = this.clientHosts.length + 1;
     const host = `10.0.1.${number}`;
     this.clientHosts.push(host);
@@ -113,7 +117,7 @@ export class World {
       maxSendBytes: 0,
       maxReceiveBytes: 0,
     });
-    return { client, platform };
+    return { client, platform, host };
   }
 
   /** Sleeps in virtual time. */

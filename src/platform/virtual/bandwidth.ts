@@ -3,9 +3,6 @@
  * concurrent flows share the bandwidth round-robin, so a large transfer slows a small one down without blocking it.
  */
 
-/** How long one flow uses the bandwidth before the next flow does. */
-const QUANTUM_MS = 5;
-
 /** Calls back after a delay in virtual time. */
 export type SetTimer = (delayMs: number, callback: () => void) => void;
 
@@ -22,6 +19,8 @@ interface Transfer {
 export class Bandwidth {
   /** May be changed at any time; queued transfers continue at the new rate. */
   bytesPerMs = Infinity;
+  /** How long one flow uses the bandwidth before the next flow does. A longer time takes fewer events. */
+  quantumMs = 5;
   /** In round-robin order. The first flow has a part in flight. */
   readonly #flows = new Map<object, Transfer[]>();
 
@@ -55,7 +54,7 @@ export class Bandwidth {
         this.#flows.delete(flow);
         continue;
       }
-      const parts = takeParts(transfers, Math.ceil(this.bytesPerMs * QUANTUM_MS));
+      const parts = takeParts(transfers, Math.ceil(this.bytesPerMs * this.quantumMs));
       const bytes = parts.reduce((sum, { start, end }) => sum + end - start, 0);
       transfers[0].setTimer(bytes / this.bytesPerMs, () => {
         if (this.#flows.get(flow) !== transfers) return;

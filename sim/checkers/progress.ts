@@ -1,0 +1,72 @@
+/**
+ * Checks the guarantee for a steady load that each disk and link can carry with a margin:
+ *
+ * - Every operation finishes before the load stops, and is started over at most once.
+ * - A member receives at most one Raft snapshot for each join or restart, and none otherwise.
+ * - A client's put succeeds within a bounded time, unless its member is joining or restarting.
+ * - The cluster sustains the load, so no operation finishes only because the writes have stopped.
+ */
+import type { Violation } from "../history/history.ts";
+import type { LoadHistory, OperationRecord } from "../history/load-history.ts";
+
+const restartsMax = 1;
+/** Below etcd's request timeout of 7 s, and long enough for an election. */
+const waitMsMax = 5_000;
+const writtenShareMin = 2 / 3;
+
+export function checkProgress(history: LoadHistory): Violation[] {
+  return [...checkSnapshots(history), ...checkOperations(history), ...checkWaits(history), ...checkThroughput(history)];
+}
+
+function checkOperations({ operations, endMs: loadEndMs }: LoadHistory): Violation[] {
+  return operations.flatMap(({ kind, member, startMs, endMs = Infinity, errors }) => {
+    const details = [
+      `it began at [${startMs.toFixed(0)}], and the load stopped at [${loadEndMs.toFixed(0)}]`,
+      ...errors,
+    ];
+    if (endMs > loadEndMs) return [violation(`a ${kind} at ${member} does not finish under load`, details)];
+    if (errors.length <= restartsMax) return [];
+    return [violation(`a ${kind} at ${member} starts over ${errors.length} times`, details)];
+  });
+}
+
+function checkSnapshots({ operations, snapshots }: LoadHistory): Violation[] {
+  return [...new Set(snapshots.map(({ receiver }) => receiver))].flatMap((member) => {
+    const times = snapshots.filter(({ receiver }) => receiver === member).map(({ atMs }) => atMs);
+    const catchUps = catchUpsOf(operations, member);
+    const excess =
+      times.length -
+      catchUps.filter((each) => times.some((atMs) => atMs >= each.startMs && atMs <= (each.endMs ?? Infinity))).length;
+    if (excess === 0) return [];
+    const details = [
+      `at [${times.map((atMs) => atMs.toFixed(0)).join("], [")}], for ${catchUps.length} joins and restarts`,
+    ];
+    return [violation(`${member} is sent ${times.length} snapshots, ${excess} more than it should need`, details)];
+  });
+}
+
+function checkWaits({ operations, waits }: LoadHistory): Violation[] {
+  return waits.flatMap(({ member, startMs, endMs }) => {
+    const excusedMs = catchUpsOf(operations, member)
+      .map((each) => Math.max(0, Math.min(endMs, each.endMs ?? Infinity) - Math.max(startMs, each.startMs)))
+      .reduce((sum, ms) => sum + ms, 0);
+    if (endMs - startMs - excusedMs <= waitMsMax) return [];
+    const message = `no put succeeds at ${member} for ${((endMs - startMs) / 1_000).toFixed(1)} s`;
+    return [violation(message, [`from [${startMs.toFixed(0)}] to [${endMs.toFixed(0)}]`])];
+  });
+}
+
+function checkThroughput({ offeredBytes, writtenBytes }: LoadHistory): Violation[] {
+  if (writtenBytes >= offeredBytes * writtenShareMin) return [];
+  return [
+    violation("the cluster does not sustain the load", [`${writtenBytes} of ${offeredBytes} bytes were written`]),
+  ];
+}
+
+function catchUpsOf(operations: readonly OperationRecord[], name: string): OperationRecord[] {
+  return operations.filter(({ kind, member }) => member === name && (kind === "join" || kind === "restart"));
+}
+
+function violation(message: string, details: readonly string[]): Violation {
+  return { checker: "progress", message, details };
+}

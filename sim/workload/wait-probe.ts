@@ -1,0 +1,29 @@
+/** Sends small puts to one member, like a controller that renews its lease, and records how long each takes to succeed. */
+import type { WaitRecord } from "../history/load-history.ts";
+import type { RecordingClient } from "../history/recorder.ts";
+
+const pauseMs = 400;
+
+export interface WaitProbeParts {
+  readonly member: string;
+  readonly client: RecordingClient;
+  readonly now: () => number;
+  readonly sleep: (milliseconds: number) => Promise<void>;
+  readonly isServing: () => boolean;
+  readonly isOver: () => boolean;
+}
+
+/** A wait includes the retries after errors. */
+export async function probeWaits(parts: WaitProbeParts): Promise<WaitRecord[]> {
+  const { member, client, now, sleep, isServing, isOver } = parts;
+  const waits: WaitRecord[] = [];
+  for (let puts = 1, startMs = now(); !isOver(); puts++) {
+    const request = { kind: "put", key: `probe-${member}`, value: `c${client.id}-${member}-${puts}` } as const;
+    const isWritten = isServing() && (await client.perform(request)).kind === "ok";
+    const endMs = now();
+    await sleep(pauseMs);
+    if (isWritten || isOver()) waits.push({ member, startMs, endMs });
+    if (isWritten) startMs = now();
+  }
+  return waits;
+}
