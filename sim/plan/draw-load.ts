@@ -105,7 +105,6 @@ function drawMemory(random: SeededRandom, isSaturated: boolean): Plan["memory"] 
   const raftLogBytes = isSaturated ? 8 * MiB : 2 * MiB;
   return {
     raftLogBytes,
-    heldRaftLogBytes: raftLogBytes,
     writeBufferBytes: isSaturated ? raftLogBytes : pick(random, [MiB, 2 * MiB]),
     walReplayBytes: pick(random, [MiB, 4 * MiB]),
     pageCacheBytes: pick(random, [128 * KiB, 2 * MiB]),
