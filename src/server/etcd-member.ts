@@ -89,6 +89,7 @@ export class EtcdMember implements Member {
   readonly quota: SpaceQuota;
   readonly requestTimeoutMs: number;
   readonly raft: RaftState;
+  readonly applyAhead: Member["applyAhead"];
   readonly walMetrics: WalMetrics;
   readonly lifecycle: MemberLifecycle;
   readonly events: EventLog;
@@ -192,6 +193,12 @@ export class EtcdMember implements Member {
     this.lifecycle = lifecycle;
     this.integrity = cluster.integrity;
     this.raft = new RaftView(consensus.node, consensus.ahead, applied, membership);
+    // The applied index moves after the callback of the entry's proposal.
+    this.applyAhead = {
+      responseDelay: (requestBytes) => consensus.pacer.delay(applied.index + 1, requestBytes),
+      whenDurable: () => consensus.pacer.whenDurable(applied.index + 1),
+      noteWatchRead: () => consensus.ahead.noteWatchRead(),
+    };
     this.#base = base;
     this.#consensus = consensus;
     this.#leaseIds = RequestIds.fromTime(memberId, clock.now());

@@ -6,7 +6,7 @@
  *
  * A committed entry is durable on a quorum, so a client may see its effect. The local disk may not: database commits wait for
  * {@link ApplyAhead.walBarrier}, and Raft snapshots end at {@link ApplyAhead.durableIndex}. With a bound of zero, both change nothing.
- * See docs/decisions/0021-apply-ahead.md.
+ * response-pacer.ts keeps this member's clients from outrunning its disk. See docs/decisions/0021-apply-ahead.md.
  */
 import { isDisplacement } from "../../platform/file-location.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
@@ -14,7 +14,7 @@ import type { Backend } from "../../storage/backend/backend.ts";
 import type { Wal } from "../../storage/wal/wal.ts";
 import { isDataRequest } from "../../wire/hot/raft-request.ts";
 import { type Entry, EntryType } from "../../wire/raft/types.ts";
-import type { MemberConfig } from "../contract/config.ts";
+import { electionTicksOf, type MemberConfig } from "../contract/config.ts";
 import type { Applied } from "./applied.ts";
 import type { LogBacklog } from "./log-backlog.ts";
 
@@ -38,6 +38,9 @@ export class ApplyAhead {
   #stableIndex = 0;
   /** The last entry that was released before it was in the WAL. */
   #releasedIndex = 0;
+  readonly #watchReads = new Set<{ ticks: number }>();
+  /** A client whose watch has stopped must not keep writing: a controller would keep its lease with stale caches. */
+  #isWatchStalled = false;
 
   constructor(parts: ApplyAheadParts) {
     const { applyAhead, memory } = parts.config;
@@ -49,6 +52,11 @@ export class ApplyAhead {
   get durableIndex(): number {
     const { index } = this.#parts.applied;
     return this.#releasedIndex > this.#stableIndex ? Math.min(index, this.#stableIndex) : index;
+  }
+
+  /** Whether an entry that has been released for applying is in the local WAL. */
+  isDurable(index: number): boolean {
+    return index <= this.#stableIndex || this.#releasedIndex <= this.#stableIndex;
   }
 
   /** The number of applied entries that are not in the local WAL. */
@@ -66,7 +74,21 @@ export class ApplyAhead {
   advance(): void {
     const { node, backlog } = this.#parts;
     this.#stableIndex = Math.max(this.#stableIndex, node.stableCommitted);
-    if (backlog.unsavedBytes < this.#bytesMax) this.#releasedIndex = node.applyAhead(changesOnlyData);
+    if (backlog.unsavedBytes < this.#bytesMax && !this.#isWatchStalled)
+      this.#releasedIndex = node.applyAhead(changesOnlyData);
+  }
+
+  /** Call when the delivery of watch events waits for a read. @returns the function to call when the wait is over. */
+  noteWatchRead(): () => void {
+    const read = { ticks: 0 };
+    this.#watchReads.add(read);
+    return () => void this.#watchReads.delete(read);
+  }
+
+  tick(): void {
+    const ticksMax = electionTicksOf(this.#parts.config);
+    this.#isWatchStalled = false;
+    for (const read of this.#watchReads) if (++read.ticks > ticksMax) this.#isWatchStalled = true;
   }
 
   /** Resolves when the entries that have been applied are in the WAL; undefined if they already are. @throws the WAL's error. */

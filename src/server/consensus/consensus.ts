@@ -43,6 +43,7 @@ import { PauseGuard } from "./pause-guard.ts";
 import { Proposals, type Veto } from "./proposals.ts";
 import { createRaftNode } from "./raft-node.ts";
 import { ReadIndex } from "./read-index.ts";
+import { ResponsePacer } from "./response-pacer.ts";
 import { SoleVoter } from "./sole-voter.ts";
 
 /** Backpressure is applied to clients once this many bytes of small proposals are queued, or a quarter of their budget. */
@@ -70,6 +71,7 @@ export class Consensus {
   readonly reads: ReadIndex;
   readonly backlog: LogBacklog;
   readonly ahead: ApplyAhead;
+  readonly pacer: ResponsePacer;
   readonly leaderLoss: LeaderLoss;
   /** Limits the bytes of proposals in flight. Its owner schedules a cycle when the limit rises. */
   admitProposals: (queuedMs: number) => number = () => Infinity;
@@ -103,6 +105,7 @@ export class Consensus {
       isApplying: () => !this.isCaughtUp,
     });
     this.ahead = new ApplyAhead({ ...parts, node: this.node, backlog: this.backlog });
+    this.pacer = new ResponsePacer({ ahead: this.ahead, backlog: this.backlog, timeoutMs });
     this.#heldProposals = new HeldProposals({
       memoryBytesMax: config.memory.proposalBytes,
       timeoutMs,
@@ -333,6 +336,7 @@ export class Consensus {
   /** Passes queued proposals and reads to the Raft core. */
   beginCycle(nowMs: number): void {
     this.proposals.timeline.nowMs = nowMs;
+    this.pacer.beginCycle(nowMs);
     if (this.#heldProposals.isReady && this.#acceptsProposals) this.#releaseHeldProposals();
     if (this.#heldAppend !== undefined && !this.backlog.rejectsAppends) {
       const append = this.#heldAppend;
@@ -361,6 +365,8 @@ export class Consensus {
     // A sole voter wins an election that it began before the suspension.
     if (this.#isSuspended) this.#dropLeader();
     this.reads.tick(nowMs);
+    this.ahead.tick();
+    this.pacer.tick(nowMs);
     if (this.#heldProposals.isReady) this.#scheduler.schedule();
     // A broken connection loses forwarded proposals without an election.
     if (!this.node.isLeader && this.isCaughtUp)
@@ -404,6 +410,7 @@ export class Consensus {
     this.leaderLoss.cancel();
     this.proposals.failAll(reason);
     this.reads.failAll(reason);
+    this.pacer.releaseAll();
   }
 
   /** Otherwise proposals stay queued, where they cannot be lost and can still be cancelled. */

@@ -14,6 +14,8 @@ export interface LogBacklogParts {
 }
 
 export class LogBacklog {
+  /** Counter of the memory of all entries that have reached the WAL. */
+  savedBytes = 0;
   readonly #parts: LogBacklogParts;
   #unsavedBytes = 0;
   #unsavedCount = 0;
@@ -47,7 +49,9 @@ export class LogBacklog {
   }
 
   saved(entries: readonly Entry[]): void {
-    this.#unsavedBytes -= entryMemory(entries);
+    const bytes = entryMemory(entries);
+    this.savedBytes += bytes;
+    this.#unsavedBytes -= bytes;
     this.#unsavedCount -= entries.length;
     assert(this.#unsavedCount > 0 || this.#unsavedBytes === 0, "a fully saved log has no unsaved bytes");
   }

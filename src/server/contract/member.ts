@@ -97,6 +97,20 @@ export interface RaftState {
   readonly appliedTerm: number;
 }
 
+/** What the services do for `--quorate-apply-ahead`. Without the flag, nothing waits. */
+export interface ApplyAheadHooks {
+  /** Call in the callback of a successful write. @returns when to send its response; undefined for immediately. Never rejects. */
+  responseDelay(requestBytes: number): Promise<unknown> | undefined;
+  /**
+   * Call in the callback of a successful proposal.
+   *
+   * @returns a promise that resolves when its entry is in the local WAL, or undefined if it is. Rejects with `timeout`.
+   */
+  whenDurable(): Promise<void> | undefined;
+  /** Call when the delivery of watch events waits for a read. @returns the function to call when the wait is over. */
+  noteWatchRead(): () => void;
+}
+
 /** A snapshot of the member's counters; they only grow unless named a gauge. For the metrics endpoint. */
 export interface MemberCounters {
   readonly leaderChanges: number;
@@ -208,6 +222,7 @@ export interface Member {
   readonly memberId: bigint;
   readonly clusterId: bigint;
   readonly raft: RaftState;
+  readonly applyAhead: ApplyAheadHooks;
   readonly committedLog: CommittedLog;
   readonly store: Store;
   readonly lessor: Lessor;

@@ -26,6 +26,9 @@ import type { ServiceContext } from "./service-context.ts";
 /** Upstream's limit for a message that the server sends. */
 const responseBytesMax = 2 ** 31 - 1;
 
+/** When the response of a write may be sent; undefined for immediately. @see ApplyAheadHooks.responseDelay */
+export type Delay = Promise<unknown> | undefined;
+
 export function respondRange(context: ServiceContext, call: UnaryCall, result: StoreResult<RangeResponse>): void {
   const { response, pin } = result;
   const header = context.header(result.revision);
@@ -41,24 +44,30 @@ export function respondRange(context: ServiceContext, call: UnaryCall, result: S
   send(context, call, parts, pin);
 }
 
-export function respondPut(context: ServiceContext, call: UnaryCall, result: StoreResult<PutResponse>): void {
+export function respondPut(
+  context: ServiceContext,
+  call: UnaryCall,
+  result: StoreResult<PutResponse>,
+  delay: Delay,
+): void {
   const { response, pin } = result;
   const header = context.header(result.revision);
   call.revision = result.revision;
   if (pin === undefined) {
     const size = sizeOfPutResponse(response, header);
-    return call.respondWith(size, (target, offset) => writePutResponse(response, header, target, offset));
+    return sendSmall(call, size, delay, (target, offset) => writePutResponse(response, header, target, offset));
   }
   const parts = new ResponseParts();
   parts.addPut(response, header);
   pin.retain();
-  send(context, call, parts, pin);
+  send(context, call, parts, pin, delay);
 }
 
 export function respondDeleteRange(
   context: ServiceContext,
   call: UnaryCall,
   result: StoreResult<DeleteRangeResponse>,
+  delay: Delay,
 ): void {
   const { response, pin } = result;
   const header = context.header(result.revision);
@@ -66,22 +75,27 @@ export function respondDeleteRange(
   call.response = response.deleted;
   if (pin === undefined) {
     const size = sizeOfDeleteRangeResponse(response, header);
-    return call.respondWith(size, (target, offset) => writeDeleteRangeResponse(response, header, target, offset));
+    return sendSmall(call, size, delay, (target, offset) => writeDeleteRangeResponse(response, header, target, offset));
   }
   const parts = new ResponseParts();
   parts.addDeleteRange(response, header);
   pin.retain();
-  send(context, call, parts, pin);
+  send(context, call, parts, pin, delay);
 }
 
-export function respondTxn(context: ServiceContext, call: UnaryCall, result: StoreResult<TxnResponse>): void {
+export function respondTxn(
+  context: ServiceContext,
+  call: UnaryCall,
+  result: StoreResult<TxnResponse>,
+  delay?: Delay,
+): void {
   const { response, pin } = result;
   const header = context.header(result.revision);
   call.revision = result.revision;
   call.response = response.succeeded;
   if (pin === undefined) {
     const size = sizeOfTxnResponse(response, header);
-    return call.respondWith(size, (target, offset) => writeTxnResponse(response, header, target, offset));
+    return sendSmall(call, size, delay, (target, offset) => writeTxnResponse(response, header, target, offset));
   }
   const slicer = slicerOf(context.member.platform.clock);
   const parts = new ResponseParts();
@@ -89,14 +103,28 @@ export function respondTxn(context: ServiceContext, call: UnaryCall, result: Sto
   slicer.defer(
     "txn response",
     parts.addTxn(response, copyBytes(header), slicer.meter),
-    () => send(context, call, parts, pin),
+    () => send(context, call, parts, pin, delay),
     undefined,
     call.holder.share,
   );
 }
 
+function sendSmall(
+  call: UnaryCall,
+  size: number,
+  delay: Delay,
+  write: (target: Uint8Array, offset: number) => number,
+): void {
+  if (delay === undefined) return call.respondWith(size, write);
+  // The result is borrowed.
+  const message = new Uint8Array(size);
+  write(message, 0);
+  call.hold(size);
+  void delay.then(() => call.respond(message));
+}
+
 /** Releases `pin` when the call ends. */
-function send(context: ServiceContext, call: UnaryCall, parts: ResponseParts, pin: RowPin): void {
+function send(context: ServiceContext, call: UnaryCall, parts: ResponseParts, pin: RowPin, delay?: Delay): void {
   const { size } = parts;
   if (size > responseBytesMax) {
     pin.release();
@@ -118,11 +146,15 @@ function send(context: ServiceContext, call: UnaryCall, parts: ResponseParts, pi
     call.hold(parts.bufferBytes);
     call.respondChunked(size, chunkReader(call, chunks, slicerOf(context.member.platform.clock)), done);
   };
+  const reserve = (): boolean => call.reserve(parts.heldBytes + parts.bufferBytes, start);
   call.hold(parts.heldBytes);
   // A read has its reservation already. The response of a write cannot be produced again, and waits with its pin.
-  if (call.reserve(parts.heldBytes + parts.bufferBytes, start)) return start();
+  if (delay === undefined && reserve()) return start();
   call.onCancel(() => {
     if (!hasStarted) done();
+  });
+  void delay?.then(() => {
+    if (!call.cancelled && reserve()) start();
   });
 }
 

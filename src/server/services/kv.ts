@@ -25,7 +25,7 @@ import type { DeleteRangeResult, PutResult, TxnResult } from "../contract/apply-
 import type { ProposalCallback, RequestOwner } from "../contract/member.ts";
 import type { RequestStatistics } from "../statistics/request-statistics.ts";
 import { applyWorkOf } from "./apply-work.ts";
-import { respondDeleteRange, respondPut, respondRange, respondTxn } from "./kv-respond.ts";
+import { type Delay, respondDeleteRange, respondPut, respondRange, respondTxn } from "./kv-respond.ts";
 import type { LeaderGuard } from "./leader-guard.ts";
 import { streamRange } from "./range-stream.ts";
 import { type Classifier, classifyPut, classifyRange, classifyTxn } from "./request-class.ts";
@@ -204,10 +204,11 @@ export class KvService {
     const { proposer, tenants } = this.#context;
     const request = decodeRequest(decodePutRequest, bytes);
     this.#statistics.noteKey(call, request.key);
+    const { length } = bytes;
     const callback: ProposalCallback = (error, result) => {
       if (error !== undefined) return this.#context.fail(call, error);
       if ((result as PutResult).pin !== undefined) this.#statistics.noteApplied(call);
-      respondPut(this.#context, call, result as PutResult);
+      respondPut(this.#context, call, result as PutResult, this.#responseDelay(length));
     };
     const by = { call, callback, owner: tenants.ownerOf(call), retained: summaryOf(request) };
     proposer.write(by, { kind: "put", request, bytes });
@@ -218,10 +219,11 @@ export class KvService {
     this.#statistics.noteKey(call, request.key);
     checkDeleteRange(request);
     call.request = { ...request, key: copyBytes(request.key), rangeEnd: copyBytes(request.rangeEnd) };
+    const { length } = bytes;
     const respond: ProposalCallback = (error, result) => {
       if (error !== undefined) return this.#context.fail(call, error);
       if ((result as DeleteRangeResult).pin !== undefined) this.#statistics.noteApplied(call);
-      respondDeleteRange(this.#context, call, result as DeleteRangeResult);
+      respondDeleteRange(this.#context, call, result as DeleteRangeResult, this.#responseDelay(length));
     };
     const canonical = canonicalDeleteRangeRequest(bytes, request);
     const { member, proposer, tenants } = this.#context;
@@ -243,7 +245,7 @@ export class KvService {
       return this.#readTxn(call, isOwned ? request : decodeTxnRequest(copyBytes(bytes)));
     }
     const owner = tenants.isContended(call) ? runToCompletion(this.#ownerOfTxn(call, request)) : call;
-    const by = { call, callback: this.#txnResponder(call), owner, retained };
+    const by = { call, callback: this.#txnResponder(call, bytes.length), owner, retained };
     proposer.write(by, { kind: "txn", request, bytes, isOwned });
   }
 
@@ -263,7 +265,8 @@ export class KvService {
     this.#statistics.noteTxn(call, request);
     if (isReadOnly(request)) return this.#readTxn(call, request);
     const owner = yield* this.#ownerOfTxn(call, request);
-    yield* this.#context.proposer.writeInSteps({ call, callback: this.#txnResponder(call), owner }, request, canonical);
+    const callback = this.#txnResponder(call, canonical.length);
+    yield* this.#context.proposer.writeInSteps({ call, callback, owner }, request, canonical);
   }
 
   *#ownerOfTxn(call: UnaryCall, request: TxnRequest): Steps<RequestOwner> {
@@ -271,12 +274,16 @@ export class KvService {
     return tenants.isContended(call) ? tenants.ownerOf(call, yield* applyWorkOf(request, member.store, meter)) : call;
   }
 
-  #txnResponder(call: UnaryCall): ProposalCallback {
+  #txnResponder(call: UnaryCall, requestBytes: number): ProposalCallback {
     return (error, result) => {
       if (error !== undefined) return this.#context.fail(call, error);
       if ((result as TxnResult).pin !== undefined) this.#statistics.noteApplied(call);
-      respondTxn(this.#context, call, result as TxnResult);
+      respondTxn(this.#context, call, result as TxnResult, this.#responseDelay(requestBytes));
     };
+  }
+
+  #responseDelay(requestBytes: number): Delay {
+    return this.#context.member.applyAhead.responseDelay(requestBytes);
   }
 
   /** @param request - owned. */

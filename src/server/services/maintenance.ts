@@ -138,12 +138,16 @@ export class MaintenanceService {
     member.propose(
       "alarm",
       AlarmRequest.encode(request).finish(),
-      this.#context.settle(call, "alarm", ({ alarms }) =>
-        reply({
+      this.#context.settle(call, "alarm", ({ alarms }) => {
+        const response = {
           header: this.#context.coldHeader(),
           alarms: alarms.map(({ memberId, alarm }) => ({ memberID: memberId, alarm: alarm as never })),
-        }),
-      ),
+        };
+        // `etcdctl endpoint health` lists the alarms, and must fail for a member whose disk hangs.
+        const durable = action === AlarmRequest_AlarmAction.GET ? member.applyAhead.whenDurable() : undefined;
+        if (durable === undefined) reply(response);
+        else this.#context.attemptLater(call, () => durable.then(() => reply(response)));
+      }),
       call,
     );
   }

@@ -1,5 +1,6 @@
 /** Connects the watch hub to a member's store and event loop. */
 import type { Steps } from "../../base/steps.ts";
+import type { Wait } from "../../base/waits.ts";
 import { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import type { WatchContext } from "../../mvcc/watch/watched-store.ts";
 import { slicerOf } from "../../platform/slicer.ts";
@@ -21,15 +22,24 @@ export function createWatchHub(member: Member): WatchHub {
   return hub;
 }
 
-export function watchContext({ store, platform, config, lifecycle }: Member): WatchContext {
+export function watchContext({ store, platform, config, lifecycle, applyAhead }: Member): WatchContext {
   const slicer = slicerOf(platform.clock);
+  function* awaitRead(wait: Wait): Steps<void> {
+    const ended = applyAhead.noteWatchRead();
+    try {
+      yield wait;
+    } finally {
+      ended();
+    }
+  }
   /** The backend closes after the member stops. */
   function* whileRunning(steps: Steps<void>): Steps<void> {
     try {
       while (!lifecycle.isStopping) {
         const step = steps.next();
         if (step.done === true) return;
-        yield step.value;
+        if (step.value === undefined) yield;
+        else yield* awaitRead(step.value);
       }
     } finally {
       steps.return();

@@ -1,0 +1,40 @@
+/** Plans that fail without one of the rules of src/server/consensus/response-pacer.ts. */
+import { expect, test } from "vitest";
+import { everyNth } from "../../test/support/counts.ts";
+import { compareWithWaiting } from "./comparison.ts";
+import type { DiskPhase, SlowDiskPlan, Writers } from "./plan.ts";
+import { runSlowDiskPlan } from "./run.ts";
+
+const slow = (bytesPerMs: number, forMs = 20_000): DiskPhase => ({ bytesPerMs, forMs });
+const hang = (forMs: number): DiskPhase => ({ bytesPerMs: 0, forMs });
+const bulk = (valueBytes: number, at: Writers["at"] = "slow"): Writers => ({ count: 1, valueBytes, pauseMs: 0, at });
+/** About 1 MB/s, as from a large Kubernetes cluster. */
+const steady: Writers = { count: 5, valueBytes: 10_000, pauseMs: 48, at: "slow" };
+const base = { role: "follower", syncMs: 1 } as const;
+
+const plans: Record<string, SlowDiskPlan> = {
+  "large values at 2 MB/s, and a crash": { ...base, phases: [slow(2_000)], writers: bulk(1e6), crashAtMs: 12_000 },
+  "large values at a leader with 1 MB/s": { ...base, role: "leader", phases: [slow(1_000)], writers: bulk(1e6) },
+  "a crash during the first slow write": { ...base, phases: [slow(200)], writers: bulk(1e5), crashAtMs: 2_900 },
+  "a steady load above the disk's speed": { ...base, phases: [slow(500, 40_000)], writers: steady, crashAtMs: 30_000 },
+  "a hang followed by a slow disk": { ...base, phases: [hang(10_000), slow(500, 40_000)], writers: steady },
+  "a writer with every endpoint": { ...base, syncMs: 100, phases: [slow(2_500)], writers: bulk(1e4, "all") },
+};
+
+test.each(everyNth(2, Object.keys(plans)))("applying ahead is no worse than waiting: %s", async (name) => {
+  const { waiting, ahead, problems } = await compareWithWaiting(plans[name]);
+  expect(problems).toEqual([]);
+  expect(waiting.get).toBeGreaterThan(200);
+  expect(ahead.get).toBeLessThan(20);
+});
+
+const gains: Record<string, SlowDiskPlan> = {
+  "a hang of 25 s": { ...base, phases: [hang(25_000)], writers: steady },
+  "a hang of a leader": { ...base, role: "leader", phases: [hang(10_000)], writers: steady },
+  "repeated hangs": { ...base, phases: [hang(3_000), slow(200_000, 500), hang(3_000)], writers: steady },
+  "fsyncs of 100 ms": { ...base, syncMs: 100, phases: [slow(200_000, 5_000)], writers: steady },
+};
+
+test.each(everyNth(2, Object.keys(gains)))("no client waits at 1 MB/s during %s", async (name) => {
+  expect(Math.max(...Object.values({ ...(await runSlowDiskPlan(gains[name], true)) }))).toBeLessThan(20);
+});
