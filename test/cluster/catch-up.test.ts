@@ -13,7 +13,6 @@ import { startServedCluster } from "../support/served-cluster.ts";
 
 const walDir = "/data/member/wal";
 const segmentSize = 256 << 10;
-const memory = { ...memoryBudget(undefined), raftLogBytes: 200_000, walReplayBytes: 250_000 };
 const space = { ...memberConfig({}).space, volumeReserveBytes: 1_000_000 };
 
 beforeEach(() => {
@@ -25,7 +24,8 @@ beforeEach(() => {
 afterEach(() => void vi.restoreAllMocks());
 
 /** The follower is down, and has missed 3 MB. */
-async function startScene(snapshotCatchUpEntries = 50) {
+async function startScene(snapshotCatchUpEntries = 50, walReplayBytes = 250_000) {
+  const memory = { ...memoryBudget(undefined), raftLogBytes: 200_000, walReplayBytes };
   const served = await startServedCluster({ memory, space, maxWals: 2, snapshotCatchUpEntries });
   const { cluster, leader, follower } = served;
   const { clock, disk } = leader.virtual.platform;
@@ -104,13 +104,17 @@ test.each(seeds)("one snapshot is enough under steady writes, seed %d", { timeou
 });
 
 test("an idle leader serves entries whose commit index is not yet in its WAL", async () => {
-  const scene = await startScene();
+  // A Raft snapshot would fsync the commit index.
+  const scene = await startScene(50, Infinity);
   const { cluster, leader, follower } = scene;
-  const resume = follower.pauseAt("applyBeforeOpenSnapshot");
   await cluster.run(cluster.start(follower.virtual));
-  await scene.until("the installation begins", 30, () => follower.virtual.hasLogged('"applying snapshot"'));
-  await cluster.run(Promise.all([1, 2, 3, 4].map((key) => put(leader.member, `${key}`, "x".repeat(1_000_000)))));
-  resume();
+  await scene.until("the follower catches up", 60, () => scene.lag() === 0 && leader.member.catchUps.length === 0);
+  const { disk } = follower.virtual.platform;
+  disk.times.isSyncStalled = true;
+  await cluster.run(put(leader.member, "large", "x".repeat(1_100_000)));
+  await cluster.run(Promise.all([1, 2, 3, 4].map((key) => put(leader.member, `${key}`, "x".repeat(150_000)))));
+  await cluster.scheduler.runFor(1000);
+  disk.resumeSyncs();
   await expectEqualData(scene);
   expect(scene.snapshots()).toBe(1);
 });
