@@ -1,27 +1,32 @@
 /**
- * Bytes of all keys of the index, in slabs of 128 KiB: no object per key, nothing for the garbage collector to walk.
+ * Bytes of all keys of the index, in slabs: no object per key, nothing for the garbage collector to walk.
  *
- * An entry is 2-aligned:
+ * An entry begins at a multiple of its slab's unit:
  *
- *     +0  u16: length of the key, or 0x7fff when it has a slab of its own, with 0x8000 when it is freed
- *     +2  key bytes, padded to a multiple of 2
+ *     +0  u16: length of the key, or 0x7fff for a longer one, with 0x8000 when it is freed
+ *     +2  key bytes, padded to a multiple of the unit
  *
- * and is named by its address: slab number in the upper 16 bits, offset / 2 in the lower 16. A key too long to share a
- * slab gets one of its own. Written bytes never change: a view of a key stays valid even after its slab is evacuated.
+ * and is named by its address: slab number in the upper 16 bits, offset / unit in the lower 16. Each quarter of the slab numbers
+ * has four times the unit of the previous one, so the first 2 GiB of keys waste little, and 32 bits still address 170 GiB:
+ *
+ *     unit    2 bytes   8 bytes   32 bytes   128 bytes
+ *     slab    128 KiB   512 KiB   2 MiB      8 MiB
+ *
+ * A key too long to share a slab gets one of its own. Written bytes never change: a view of a key stays valid even after its slab
+ * is evacuated.
  *
  * Removal only marks an entry. {@link evacuate} moves the live keys of a mostly dead slab to the tail, one slab per call.
  */
 import { assert } from "../../base/assert.ts";
 
-const slabBytes = 128 * 1024;
 const headerBytes = 2;
-/** Longer entries get their own slab, so that at most an eighth of a slab is wasted at its end. */
-const sharedBytesMax = slabBytes / 8;
-/** 16 bits of an address, without {@link unusedAddress}: 8 GiB of keys. */
+/** Entries above this share of a slab get their own, so that no more than that is wasted at a slab's end. */
+const sharedFraction = 1 / 8;
+/** 16 bits of an address, without {@link unusedAddress}. */
 const slabsMax = 0xffff;
 const freedBit = 0x8000;
 const lengthMask = 0x7fff;
-const dedicatedSlab = 0x7fff;
+const longKey = 0x7fff;
 
 /** Notified of the new address of a moved key. */
 export interface KeyOwner {
@@ -36,10 +41,17 @@ export class KeySlabs {
   /** Bytes of live entries per slab; 0 with an empty array for a slab number not in use. */
   readonly #live: number[] = [];
   readonly #unused: number[] = [];
+  /** Per slab and by address, the lengths that do not fit into a header. */
+  readonly #longLengths = new Map<number, Map<number, number>>();
   #tail = -1;
-  #tailEnd = slabBytes;
+  #tailEnd = 0;
   #allocated = 0;
   #evacuateNext = 0;
+
+  /** @param firstSlab - lets a test reach the larger slabs without gigabytes of keys. */
+  constructor(firstSlab = 0) {
+    while (this.#bytes.length < firstSlab) this.#setSlab(this.#bytes.length, new Uint8Array(0));
+  }
 
   /** Memory held, in bytes. */
   get allocatedBytes(): number {
@@ -48,38 +60,45 @@ export class KeySlabs {
 
   /** Copies `key` in; returns its address. */
   add(key: Uint8Array): number {
-    const size = entrySize(key.length);
-    if (size > sharedBytesMax) return this.#addDedicated(key);
-    if (this.#tailEnd + size > slabBytes) {
-      this.#tail = this.#newSlab(slabBytes);
+    const tail = this.#tail;
+    if (tail < 0 || !isShared(tail, key.length) || this.#tailEnd + entrySize(tail, key.length) > slabBytes(tail)) {
+      const slab = this.#unused.pop() ?? this.#bytes.length;
+      assert(slab < slabsMax, "key index is full");
+      const size = isShared(slab, key.length) ? slabBytes(slab) : entrySize(slab, key.length);
+      this.#setSlab(slab, new Uint8Array(size));
+      if (!isShared(slab, key.length)) return this.#write(slab, 0, key);
+      this.#tail = slab;
       this.#tailEnd = 0;
     }
-    const slab = this.#tail;
     const offset = this.#tailEnd;
-    this.#tailEnd += size;
-    this.#halves[slab][offset >>> 1] = key.length;
-    this.#bytes[slab].set(key, offset + headerBytes);
-    this.#live[slab] += size;
-    return ((slab << 16) | (offset >>> 1)) >>> 0;
+    this.#tailEnd += entrySize(this.#tail, key.length);
+    return this.#write(this.#tail, offset, key);
   }
 
-  #addDedicated(key: Uint8Array): number {
-    const size = headerBytes + key.length;
-    const slab = this.#newSlab(size);
-    this.#halves[slab][0] = dedicatedSlab;
-    this.#bytes[slab].set(key, headerBytes);
-    this.#live[slab] = size;
-    return (slab << 16) >>> 0;
+  #write(slab: number, offset: number, key: Uint8Array): number {
+    const address = addressOf(slab, offset);
+    this.#halves[slab][offset >>> 1] = Math.min(key.length, longKey);
+    if (key.length >= longKey) {
+      const lengths = this.#longLengths.get(slab) ?? new Map<number, number>();
+      this.#longLengths.set(slab, lengths.set(address, key.length));
+    }
+    this.#bytes[slab].set(key, offset + headerBytes);
+    this.#live[slab] += entrySize(slab, key.length);
+    return address;
   }
 
   remove(address: number): void {
     const slab = address >>> 16;
-    const halves = this.#halves[slab];
-    const half = address & 0xffff;
-    assert(halves[half] < freedBit, "key removed twice");
-    this.#live[slab] -= halves[half] === dedicatedSlab ? this.#live[slab] : entrySize(halves[half]);
-    halves[half] |= freedBit;
+    this.#free(address);
     if (this.#live[slab] === 0 && slab !== this.#tail) this.#dropSlab(slab);
+  }
+
+  #free(address: number): void {
+    const slab = address >>> 16;
+    const halves = this.#halves[slab];
+    assert(halves[headerOf(address)] < freedBit, "key removed twice");
+    this.#live[slab] -= entrySize(slab, this.length(address));
+    halves[headerOf(address)] |= freedBit;
   }
 
   /** A view that stays valid; see the file header. */
@@ -90,8 +109,8 @@ export class KeySlabs {
 
   length(address: number): number {
     const slab = address >>> 16;
-    const length = this.#halves[slab][address & 0xffff] & lengthMask;
-    return length === dedicatedSlab ? this.#bytes[slab].length - headerBytes : length;
+    const length = this.#halves[slab][headerOf(address)] & lengthMask;
+    return length === longKey ? this.#longLengths.get(slab)!.get(address)! : length;
   }
 
   /**
@@ -137,8 +156,8 @@ export class KeySlabs {
   sharesBytes(address: number, other: number, length: number): boolean {
     const halves = this.#halves[address >>> 16];
     const otherHalves = this.#halves[other >>> 16];
-    const start = (address & 0xffff) + headerBytes / 2;
-    const otherStart = (other & 0xffff) + headerBytes / 2;
+    const start = headerOf(address) + headerBytes / 2;
+    const otherStart = headerOf(other) + headerBytes / 2;
     const count = length >>> 1;
     for (let index = 0; index < count; index++) {
       if (halves[start + index] !== otherHalves[otherStart + index]) return false;
@@ -170,27 +189,21 @@ export class KeySlabs {
 
   /**
    * Checks the next slab and, if less than half of it is live, moves the live keys to the tail and drops the slab. One
-   * call costs at most half a slab's worth of copying (about 1,000 keys of 60 bytes), and the look-up of each key.
+   * call costs at most half a slab's worth of copying (about 1,000 keys of 60 bytes in a small slab), and the look-up of each key.
    */
   evacuate(owner: KeyOwner): void {
     if (this.#bytes.length === 0) return;
     this.#evacuateNext = (this.#evacuateNext + 1) % this.#bytes.length;
     const slab = this.#evacuateNext;
-    const bytes = this.#bytes[slab];
-    if (slab === this.#tail || bytes.length !== slabBytes || this.#live[slab] * 2 >= slabBytes) return;
-    const halves = this.#halves[slab];
-    let offset = 0;
-    while (this.#live[slab] > 0) {
-      const header = halves[offset >>> 1];
-      const length = header & lengthMask;
-      if (header < freedBit) {
-        const start = offset + headerBytes;
-        const key = bytes.subarray(start, start + length);
-        owner.keyMoved(key, this.add(key));
-        halves[offset >>> 1] |= freedBit;
-        this.#live[slab] -= entrySize(length);
-      }
-      offset += entrySize(length);
+    const size = this.#bytes[slab].length;
+    if (slab === this.#tail || this.#live[slab] * 2 >= size) return;
+    for (let offset = 0; this.#live[slab] > 0;) {
+      const address = addressOf(slab, offset);
+      offset += entrySize(slab, this.length(address));
+      if (this.#halves[slab][headerOf(address)] >= freedBit) continue;
+      const key = this.view(address);
+      owner.keyMoved(key, this.add(key));
+      this.#free(address);
     }
     this.#dropSlab(slab);
   }
@@ -200,23 +213,17 @@ export class KeySlabs {
     return this.#bytes.length;
   }
 
-  #newSlab(size: number): number {
-    const slab = this.#unused.pop() ?? this.#bytes.length;
-    assert(slab < slabsMax, "key index is full: 8 GiB of keys");
-    const bytes = new Uint8Array(size);
+  #setSlab(slab: number, bytes: Uint8Array): void {
+    this.#allocated += bytes.length - (this.#bytes.at(slab)?.length ?? 0);
     this.#bytes[slab] = bytes;
-    this.#halves[slab] = new Uint16Array(bytes.buffer, 0, size >>> 1);
+    this.#halves[slab] = new Uint16Array(bytes.buffer);
     this.#views[slab] = new DataView(bytes.buffer);
     this.#live[slab] = 0;
-    this.#allocated += size;
-    return slab;
   }
 
   #dropSlab(slab: number): void {
-    this.#allocated -= this.#bytes[slab].length;
-    this.#bytes[slab] = new Uint8Array(0);
-    this.#halves[slab] = new Uint16Array(0);
-    this.#views[slab] = new DataView(new ArrayBuffer(0));
+    this.#setSlab(slab, new Uint8Array(0));
+    this.#longLengths.delete(slab);
     this.#unused.push(slab);
   }
 }
@@ -235,11 +242,34 @@ function copyEight(source: DataView, from: number, target: DataView, to: number)
   }
 }
 
-function entrySize(length: number): number {
-  return (headerBytes + length + 1) & ~1;
+/** The slab's unit is 2 to this power. */
+function unitShift(slab: number): number {
+  return 1 + 2 * (slab >>> 14);
+}
+
+function slabBytes(slab: number): number {
+  return 0x10000 << unitShift(slab);
+}
+
+function entrySize(slab: number, length: number): number {
+  const mask = (1 << unitShift(slab)) - 1;
+  return (headerBytes + length + mask) & ~mask;
+}
+
+function isShared(slab: number, length: number): boolean {
+  return headerBytes + length <= slabBytes(slab) * sharedFraction;
+}
+
+function addressOf(slab: number, offset: number): number {
+  return ((slab << 16) | (offset >>> unitShift(slab))) >>> 0;
+}
+
+/** Where the entry's header is among the 16-bit words of its slab. */
+function headerOf(address: number): number {
+  return (address & 0xffff) << (2 * (address >>> 30));
 }
 
 /** Where the key's bytes begin in its slab. */
 function startOf(address: number): number {
-  return ((address & 0xffff) << 1) + headerBytes;
+  return 2 * headerOf(address) + headerBytes;
 }
