@@ -19,7 +19,6 @@ const programs = {
   "faults-trial": "faults/trial.ts",
   "soak-probe": "soak/probe.ts",
   "stalls-probe": "stalls/probe.ts",
-  "stalls-slow-file": "stalls/slow-file-server.ts",
 };
 for (const [name, source] of Object.entries(programs)) {
   buildSync({

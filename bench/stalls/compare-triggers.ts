@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { messageOf } from "../../src/base/errors.ts";
 import { HealthyClient } from "../../test/stalls/healthy-client.ts";
+import { SlowFile, slowFilesMissing } from "../../test/support/slow-file.ts";
 import { RunningCluster } from "../cluster.ts";
 import { Latencies } from "../latencies.ts";
 import { print } from "../report.ts";
@@ -14,7 +15,6 @@ import type { Contender } from "../servers.ts";
 import { highestTerm, type StallOptions, within } from "./compare.ts";
 import { Connection } from "./connection.ts";
 import { datasetFile } from "./datasets.ts";
-import { SlowFile, slowFilesMissing } from "./slow-file.ts";
 import { type Trigger, type TriggerContext, triggers } from "./triggers.ts";
 
 const warmUpMs = 1000;
@@ -101,7 +101,7 @@ async function runOnCluster(
     return { outcome: cluster?.hasCrashed === true ? "CRASHED" : messageOf(error) };
   } finally {
     for (const close of closers) await close();
-    await Promise.all([...disks.values()].map((disk) => disk.unmount()));
+    for (const disk of disks.values()) disk.unmount();
     await cluster?.stop("SIGKILL");
   }
 }

@@ -7,10 +7,10 @@ import { methods } from "../../src/client/methods.ts";
 import { type ClientGroup, misbehave } from "../../test/stalls/misbehaving-clients.ts";
 import { dial, untilEvent } from "../../test/stalls/target.ts";
 import { preface, settings } from "../../test/support/raw-http2.ts";
+import type { SlowFile } from "../../test/support/slow-file.ts";
 import type { RunningCluster } from "../cluster.ts";
 import { Connection } from "./connection.ts";
 import { allKeys, type Dataset, keyAt } from "./datasets.ts";
-import type { SlowFile } from "./slow-file.ts";
 
 export interface TriggerContext {
   readonly cluster: RunningCluster;

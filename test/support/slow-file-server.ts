@@ -1,6 +1,8 @@
 /**
- * A process that mounts a FUSE file system of one file over the file named by its argument, and delays reads on request. Unlike
- * a delayed system call, this also slows upstream's page faults. The structures are those of `linux/fuse.h`, protocol 7.31.
+ * A process that mounts a FUSE file system of one file over the file named by its argument, and delays reads or limits the
+ * bandwidth on request. Unlike a delayed system call, this also slows page faults and writeback.
+ *
+ * The structures are those of `linux/fuse.h`, protocol 7.31.
  */
 import { execFileSync } from "node:child_process";
 import { fstatSync, ftruncateSync, openSync, read, readSync, writeSync } from "node:fs";
@@ -14,18 +16,31 @@ const opcodes = { getattr: 3, setattr: 4, open: 14, read: 15, write: 16, release
 const withoutResponse = new Set([2, 36, 42]);
 const requestHeaderBytes = 40;
 const writeBytesMax = 128 * 1024;
+/** After a longer wait for the CPU, making up for it would be a burst. */
+const oversleptMsMax = 5;
 const flags = { asyncRead: 1, bigWrites: 1 << 5, keepCache: 2, setsSize: 1 << 3 };
 
-const path = process.argv[2];
+const path = process.argv[1];
 const file = openSync(path, "r+");
 const device = openSync("/dev/fuse", "r+");
-const settings = { readMs: 0, nextReadMs: 0, dropsCache: false };
+const settings = { readMs: 0, nextReadMs: 0, dropsCache: false, bytesPerSecond: 0 };
+const neverNotified = new Int32Array(new SharedArrayBuffer(4));
+/** How much longer than necessary the last transfer waited. */
+let oversleptMs = 0;
 
 /** Little-endian 32-bit words. */
 function words(count: number, values: Readonly<Record<number, number>>): Buffer {
   const bytes = Buffer.alloc(4 * count);
   for (const [index, value] of Object.entries(values)) bytes.writeInt32LE(value, 4 * Number(index));
   return bytes;
+}
+
+/** Blocks, because transfers share the bandwidth and a timer has a resolution of 1 ms. */
+function transfer(bytes: number): void {
+  if (settings.bytesPerSecond === 0) return;
+  const dueMs = performance.now() + (1000 * bytes) / settings.bytesPerSecond - oversleptMs;
+  Atomics.wait(neverNotified, 0, 0, dueMs - performance.now());
+  oversleptMs = Math.min(performance.now() - dueMs, oversleptMsMax);
 }
 
 /** `fuse_attr_out`, valid for an hour. */
@@ -63,9 +78,11 @@ async function serve(opcode: number, body: Buffer): Promise<Buffer | undefined> 
       settings.nextReadMs = 0;
       if (delayMs > 0) await sleep(delayMs);
       const bytes = Buffer.allocUnsafe(body.readUInt32LE(16));
+      transfer(bytes.length);
       return bytes.subarray(0, readSync(file, bytes, 0, bytes.length, position()));
     }
     case opcodes.write:
+      transfer(body.readUInt32LE(16));
       return words(2, { 0: writeSync(file, body, 40, body.readUInt32LE(16), position()) });
     case opcodes.fsync:
     case opcodes.flush:

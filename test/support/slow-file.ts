@@ -1,6 +1,6 @@
-/** A database file whose reads can be delayed; see `slow-file-server.ts`. */
-import { type ChildProcess, execFileSync, fork } from "node:child_process";
-import { on, once } from "node:events";
+/** A file whose reads can be delayed and whose bandwidth can be limited; see `slow-file-server.ts`. */
+import { type ChildProcess, execFileSync, spawn } from "node:child_process";
+import { on } from "node:events";
 import { existsSync } from "node:fs";
 import { open } from "node:fs/promises";
 
@@ -11,6 +11,8 @@ export interface SlowFileSettings {
   readonly nextReadMs?: number;
   /** Opening the file drops its pages from the kernel's cache. */
   readonly dropsCache?: boolean;
+  /** The bandwidth that reads and writes share; 0 for no limit. */
+  readonly bytesPerSecond?: number;
 }
 
 /** Why a file cannot be slowed on this machine; undefined if it can. */
@@ -25,7 +27,13 @@ export class SlowFile {
 
   private constructor(path: string) {
     this.#path = path;
-    this.#server = fork(new URL("stalls-slow-file.mjs", import.meta.url), [path]);
+    // Node.js 20 cannot run TypeScript.
+    const source = execFileSync("node_modules/.bin/esbuild", ["test/support/slow-file-server.ts"], {
+      encoding: "utf8",
+    });
+    this.#server = spawn(process.execPath, ["--input-type=module", "--eval", source, path], {
+      stdio: ["ignore", "inherit", "inherit", "ipc"],
+    });
     this.#server.on("message", (message) => (this.hasHung ||= message === "hung"));
   }
 
@@ -48,9 +56,9 @@ export class SlowFile {
     await this.set({ dropsCache: false });
   }
 
-  async unmount(): Promise<void> {
+  /** Later operations on the open file fail. */
+  unmount(): void {
     this.#server.kill("SIGKILL");
-    await once(this.#server, "exit");
     execFileSync("umount", ["--lazy", "--no-canonicalize", this.#path]);
   }
 
