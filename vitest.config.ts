@@ -50,7 +50,7 @@ const suites = [
     name: "integration",
     include: ["test/**/*.test.ts", "{src,sim}/**/*.integration.test.ts"],
     exclude: [
-      "test/{applications,console,guest,helm,interop,kubernetes,control-plane,installation,runbooks,s3,upgrade}/**",
+      "test/{applications,bandwidth,console,guest,helm,interop,kubernetes,control-plane,installation,runbooks,s3,upgrade}/**",
       "**/*.long.test.ts",
       ...smokeFiles,
     ],
@@ -150,6 +150,13 @@ const suites = [
     include: ["test/guest/*.test.ts"],
     globalSetup: ["test/guest/network.ts"],
     hookTimeout: sequential.testTimeout,
+  },
+  {
+    ...sequential,
+    name: "bandwidth",
+    include: ["test/bandwidth/*.test.ts"],
+    globalSetup: ["test/bandwidth/network.ts"],
+    testTimeout: 600_000,
   },
   { ...sequential, name: "kubernetes", include: ["test/kubernetes/**/*.test.ts"] },
 ];

@@ -16,6 +16,10 @@ const namespaces = ["--net", "--pid", "--mount-proc", "--kill-child"];
 const installTools = (...tools) => run("bash", [join(root, ".ci", "install-tools"), ...tools]);
 // These suites build a network, so they run in private namespaces, where they cannot download their programs.
 const prepare = {
+  bandwidth: () => {
+    installTools("system", "apt-lists", "throttling");
+    run(process.execPath, [join(root, "scripts", "fetch-peers.mjs")]);
+  },
   helm: () => installTools("helm", "kubernetes-server", "prometheus", "seaweedfs"),
   guest: () => {
     // The guest's other users must be able to read the files.
