@@ -127,8 +127,10 @@ export const scenarios = {
     },
   },
   "slow-disks": {
-    summary: "Latency with delayed fsyncs and peer traffic, and with one slow or hung disk; needs Go, cc and strace",
+    summary:
+      "Latency with delayed, slow or hung fsyncs, and throughput with little disk bandwidth; needs Go, cc, strace and root",
     options: {
+      only: oneOf("latency", "throughput"),
       "fsync-ms": withDefault(count, 5),
       "slow-fsync-ms": withDefault(count, 100),
       "round-trip-ms": withDefault(nonNegative, 2),
@@ -136,6 +138,10 @@ export const scenarios = {
       rate: withDefault(positive, 286),
       seconds: withDefault(positive, 15, 5),
       "hang-seconds": withDefault(positive, 30, 3),
+      // 0 is no limit.
+      "megabytes-per-second": withDefault(nonNegative, 10),
+      clients: withDefault(listOf(count), [1, 10, 100, 300], [100]),
+      "value-bytes": withDefault(count, 5_000),
       rounds,
       quick: flag,
       ...servers,

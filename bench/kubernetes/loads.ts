@@ -18,6 +18,8 @@ export interface ObjectCounts {
   readonly pods: number;
   /** Each node also has a lease object. */
   readonly nodes: number;
+  /** Default: 5,000. */
+  readonly podBytes?: number;
 }
 
 export const defaultMegabytes = 350;

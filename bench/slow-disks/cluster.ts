@@ -1,4 +1,4 @@
-/** Three members with mutual TLS. strace delays their fsyncs, and they reach each other only through a relay that delays the traffic. */
+/** Three members with mutual TLS. strace delays their fsyncs, their disks may have a limited bandwidth, and they reach each other only through a relay that delays the traffic. */
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -7,7 +7,8 @@ import { methods } from "../../src/client/methods.ts";
 import type { Client } from "../../src/client/tools/client.ts";
 import { DiskStall, type StalledCalls } from "../../test/support/disk-stall.ts";
 import { eventually } from "../../test/support/eventually.ts";
-import { freePorts, ServerProcess } from "../../test/support/process.ts";
+import { freePorts, removeFolder, ServerProcess } from "../../test/support/process.ts";
+import { ThrottledDisk } from "../../test/support/throttled-disk.ts";
 import { connect } from "../connect.ts";
 import { type Contender, RunningServer, type TlsFiles } from "../servers.ts";
 
@@ -17,15 +18,19 @@ interface DelayedClusterOptions {
   readonly tls: TlsFiles;
   /** The load generator, which is also the relay. */
   readonly executable: string;
-  /** By member. */
+  /** By member; 0 for no delay. */
   readonly fsyncsMs: readonly number[];
   readonly roundTripMs: number;
   /** Lets {@link DelayedCluster.withHungDisk} work. */
   readonly canHang: boolean;
+  /** Gives each member a block device of its own. */
+  readonly hasOwnDisks?: boolean;
 }
 
 export interface DelayedCluster {
   readonly ports: readonly number[];
+  /** By member; empty without `hasOwnDisks`. */
+  readonly disks: readonly ThrottledDisk[];
   /** Runs `measure` while this member leads. @throws if an election happened, or if the fsyncs were not delayed. */
   withLeader<Result>(member: number, measure: () => Promise<Result>): Promise<Result>;
   /** Runs `measure` while those calls of member 0 hang for `ms`. @returns its result, and the member's peak resident memory. */
@@ -60,9 +65,11 @@ export async function startDelayedCluster(options: DelayedClusterOptions): Promi
   });
   const initialCluster = relayPorts.map((port, member) => `m${member}=${urlOf(port)}`).join(",");
   const stall = options.canHang ? new DiskStall(mkdtempSync(join(work, "stall-"))) : undefined;
+  const folders = fsyncsMs.map(() => mkdtempSync(join(work, "member-")));
+  const disks = options.hasOwnDisks === true ? await Promise.all(folders.map((each) => ThrottledDisk.mount(each))) : [];
   const servers = await Promise.all(
     fsyncsMs.map((fsyncMs, member) => {
-      const folder = mkdtempSync(join(work, "member-"));
+      const folder = folders[member];
       const addresses = {
         name: `m${member}`,
         port: ports[member],
@@ -82,6 +89,7 @@ export async function startDelayedCluster(options: DelayedClusterOptions): Promi
   const clients = ports.map((port) => connect(port, { tls }));
   return {
     ports,
+    disks,
     async withLeader(member, measure) {
       const term = await moveLeader(clients, member);
       const result = await measure();
@@ -103,13 +111,16 @@ export async function startDelayedCluster(options: DelayedClusterOptions): Promi
     },
     async stop() {
       for (const client of clients) client.close();
-      await Promise.all([relay.kill(), ...servers.map((server) => server.stop({ signal: "SIGKILL" }))]);
+      await Promise.all([relay.kill(), ...servers.map((server) => server.stop({ signal: "SIGKILL", keep: true }))]);
+      for (const disk of disks) disk.remove();
+      for (const folder of folders) removeFolder(folder);
     },
   };
 }
 
 /** With the seccomp filter, no other system call stops the process. With -D, the member is the child and strace exits with it. */
 function withDelayedFsyncs(contender: Contender, ms: number, traceFile: string): Contender {
+  if (ms === 0) return contender;
   const calls = "fsync,fdatasync";
   const filter = ["--seccomp-bpf", `--trace=${calls}`, "--signal=none", `--inject=${calls}:delay_exit=${ms * 1000}`];
   const args = ["-D", "-f", "-qq", "-o", traceFile, ...filter, contender.command, ...contender.args];

@@ -2,6 +2,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log"
@@ -49,7 +50,7 @@ func newWorkload(settings config) *workload {
 	for index := range settings.Endpoints {
 		w.clients = append(w.clients, must(clientv3.New(settings.client(index))))
 	}
-	w.pods = newObjects("pods", settings.Pods, podBytes)
+	w.pods = newObjects("pods", settings.Pods, cmp.Or(settings.PodBytes, podBytes))
 	w.leases = newObjects("leases", settings.Nodes, leaseBytes)
 	w.nodes = newObjects("minions", settings.Nodes, nodeBytes)
 	w.all = slices.Concat(w.pods, w.leases, w.nodes)
