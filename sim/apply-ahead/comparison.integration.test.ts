@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { everyNth } from "../../test/support/counts.ts";
 import { compareWithWaiting } from "./comparison.ts";
 import type { DiskPhase, SlowDiskPlan, Writers } from "./plan.ts";
-import { runSlowDiskPlan } from "./run.ts";
+import { runSlowDiskPlan, type Waits } from "./run.ts";
 
 const slow = (bytesPerMs: number, forMs = 20_000): DiskPhase => ({ bytesPerMs, forMs });
 const hang = (forMs: number): DiskPhase => ({ bytesPerMs: 0, forMs });
@@ -11,19 +11,35 @@ const bulk = (valueBytes: number, at: Writers["at"] = "slow"): Writers => ({ cou
 /** About 1 MB/s, as from a large Kubernetes cluster. */
 const steady: Writers = { count: 5, valueBytes: 10_000, pauseMs: 48, at: "slow" };
 const base = { role: "follower", syncMs: 1 } as const;
+const longestOf = ({ put, get, peerPut, writer }: Waits): number => Math.max(put, get, peerPut, writer);
 
-const plans: Record<string, SlowDiskPlan> = {
-  "large values at 2 MB/s, and a crash": { ...base, phases: [slow(2_000)], writers: bulk(1e6), crashAtMs: 12_000 },
-  "large values at a leader with 1 MB/s": { ...base, role: "leader", phases: [slow(1_000)], writers: bulk(1e6) },
-  "a crash during the first slow write": { ...base, phases: [slow(200)], writers: bulk(1e5), crashAtMs: 2_900 },
-  "a steady load above the disk's speed": { ...base, phases: [slow(500, 40_000)], writers: steady, crashAtMs: 30_000 },
-  "a hang followed by a slow disk": { ...base, phases: [hang(10_000), slow(500, 40_000)], writers: steady },
-  "a writer with every endpoint": { ...base, syncMs: 100, phases: [slow(2_500)], writers: bulk(1e4, "all") },
+/** Each with a limit for every client's wait. */
+const cases: Record<string, [SlowDiskPlan, number]> = {
+  "large values at 2 MB/s, and a crash": [
+    { ...base, phases: [slow(2_000)], writers: bulk(1e6), crashAtMs: 12_000 },
+    2_000,
+  ],
+  "large values at a leader with 1 MB/s": [
+    { ...base, role: "leader", phases: [slow(1_000)], writers: bulk(1e6) },
+    4_000,
+  ],
+  "a crash during the first slow write": [
+    { ...base, phases: [slow(200)], writers: bulk(1e5), crashAtMs: 2_900 },
+    7_000,
+  ],
+  "a steady load above the disk's speed": [
+    { ...base, phases: [slow(500, 40_000)], writers: steady, crashAtMs: 30_000 },
+    4_000,
+  ],
+  "a hang followed by a slow disk": [{ ...base, phases: [hang(10_000), slow(500, 40_000)], writers: steady }, 5_000],
+  "a writer with every endpoint": [{ ...base, syncMs: 100, phases: [slow(2_500)], writers: bulk(1e4, "all") }, 1_600],
 };
 
-test.each(everyNth(2, Object.keys(plans)))("applying ahead is no worse than waiting: %s", async (name) => {
-  const { waiting, ahead, problems } = await compareWithWaiting(plans[name]);
+test.each(everyNth(2, Object.keys(cases)))("applying ahead is no worse than waiting: %s", async (name) => {
+  const [plan, limitMs] = cases[name];
+  const { waiting, ahead, problems } = await compareWithWaiting(plan);
   expect(problems).toEqual([]);
+  expect(longestOf(ahead)).toBeLessThan(limitMs);
   expect(waiting.get).toBeGreaterThan(200);
   expect(ahead.get).toBeLessThan(20);
 });
@@ -33,8 +49,9 @@ const gains: Record<string, SlowDiskPlan> = {
   "a hang of a leader": { ...base, role: "leader", phases: [hang(10_000)], writers: steady },
   "repeated hangs": { ...base, phases: [hang(3_000), slow(200_000, 500), hang(3_000)], writers: steady },
   "fsyncs of 100 ms": { ...base, syncMs: 100, phases: [slow(200_000, 5_000)], writers: steady },
+  "fsyncs of 1 s": { ...base, syncMs: 1_000, phases: [slow(200_000, 10_000)], writers: { ...steady, pauseMs: 500 } },
 };
 
-test.each(everyNth(2, Object.keys(gains)))("no client waits at 1 MB/s during %s", async (name) => {
-  expect(Math.max(...Object.values({ ...(await runSlowDiskPlan(gains[name], true)) }))).toBeLessThan(20);
+test.each(everyNth(2, Object.keys(gains)))("no client of a moderate load waits during %s", async (name) => {
+  expect(longestOf(await runSlowDiskPlan(gains[name], true))).toBeLessThan(20);
 });

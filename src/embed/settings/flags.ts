@@ -138,7 +138,7 @@ export const flags = {
     "Member",
     bool,
     false,
-    "Apply committed entries before they are in this member's WAL, so that its slow or stalled disk delays no client. Set it on every member.",
+    "Apply committed entries before they are in this member's WAL, so that its slow or stalled disk delays only heavy writers. Set it on every member.",
   ),
   "quorate-fair-scheduling": flag(
     "Member",
