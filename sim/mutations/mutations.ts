@@ -26,6 +26,7 @@ import { consensusMutations } from "./consensus-mutations.ts";
 import { every, type Mutation, onConsistentIndex, onFiles, partitions, restarts } from "./mutation.ts";
 import { backupMutations } from "./backup-mutations.ts";
 import { failoverMutations } from "./failover-mutations.ts";
+import { loadMutations } from "./load-mutations.ts";
 import { lockMutations } from "./lock-mutations.ts";
 import { orderMutations } from "./order-mutations.ts";
 import { requestMutations } from "./request-mutations.ts";
@@ -299,6 +300,7 @@ export const mutations = {
   ...clientMutations,
   ...requestMutations,
   ...failoverMutations,
+  ...loadMutations,
   ...lockMutations,
   ...orderMutations,
   ...applyAheadMutations,
