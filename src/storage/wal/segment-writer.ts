@@ -6,6 +6,7 @@ import { type Failpoint, failpointsOff } from "../../base/failpoints.ts";
 import type { Disk, DiskFile, DurableWrite } from "../../platform/disk.ts";
 import { DisplacedFileError, type FileLocation, locateFileInUse, readRange } from "../../platform/file-location.ts";
 import { notSameFile, PROBE_BYTES, reopenIfSame } from "../../platform/remount.ts";
+import { BandwidthDetector } from "./bandwidth-detector.ts";
 import { type SegmentName, TEMPORARY_NAME } from "./segment.ts";
 import type { WalOptions } from "./wal-options.ts";
 
@@ -43,6 +44,7 @@ export class SegmentWriter {
   readonly #directory: string;
   readonly #options: WalOptions;
   readonly #segmentSize: number;
+  readonly #bandwidth = new BandwidthDetector();
   #file: DiskFile;
   /** The final path of the segment. Undefined during a cut and after closing. */
   #finalPath: string | undefined;
@@ -112,7 +114,8 @@ export class SegmentWriter {
     const end = position + batch.length;
     if (batch.isLast) await this.#file.truncateAsync(end);
     // Another batch of this size would pass the zeros, so they would only add to the bytes written.
-    const zeros = batch.isLast || batch.length >= ZEROS_SIZE ? 0 : this.#extendZeros(end);
+    const isLarge = batch.length >= ZEROS_SIZE;
+    const zeros = batch.isLast || isLarge || this.#bandwidth.isLimited ? 0 : this.#extendZeros(end);
     const write = { source: batch.bytes.subarray(0, batch.length), position, zeros };
     await (this.#options.noSync === true ? this.#writeWithoutSync(write) : this.#writeDurably(write));
     this.#offset = end;
@@ -133,6 +136,7 @@ export class SegmentWriter {
     const beforeMs = failpoints.walBeforeSync === undefined ? 0 : await this.#passFailpoint(failpoints.walBeforeSync);
     const { writeMs, syncMs } = await this.#file.writeDurably(write);
     const afterMs = failpoints.walAfterSync === undefined ? 0 : await this.#passFailpoint(failpoints.walAfterSync);
+    this.#bandwidth.record(write.source.length, writeMs + syncMs);
     observer?.wrote(writeMs);
     this.#recordSync(beforeMs + syncMs + afterMs);
   }
