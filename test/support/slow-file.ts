@@ -3,6 +3,7 @@ import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { on } from "node:events";
 import { existsSync } from "node:fs";
 import { open } from "node:fs/promises";
+import { resolve } from "node:path";
 
 export interface SlowFileSettings {
   /** The delay of every read. */
@@ -28,7 +29,7 @@ export class SlowFile {
   private constructor(path: string) {
     this.#path = path;
     // Node.js 20 cannot run TypeScript.
-    const source = execFileSync("node_modules/.bin/esbuild", ["test/support/slow-file-server.ts"], {
+    const source = execFileSync("node_modules/.bin/esbuild", [resolve("test/support/slow-file-server.ts")], {
       encoding: "utf8",
     });
     this.#server = spawn(process.execPath, ["--input-type=module", "--eval", source, path], {
