@@ -49,7 +49,7 @@ export interface SnapshotSource<Copy extends SnapshotCopy> {
    */
   readonly toleratesCompaction?: boolean;
   /** @throws {Error} if a majority has another hash. */
-  compareWithPeers(hash: KeyValueHash): Promise<PeerVerdict>;
+  compareWithPeers(hash: KeyValueHash, copy: Copy): Promise<PeerVerdict>;
   describe(): Promise<Pick<BackupMetadata, "clusterId" | "endpoint" | "peerUrls">>;
   encrypt(files: { readonly source: string; readonly target: string }): Promise<FileDigest>;
 }
@@ -101,7 +101,7 @@ export async function saveSnapshot<Copy extends SnapshotCopy>(
   try {
     const namesAtStart = await listDestination(host, job);
     const { taken, hash, wasCompared } = await takeVerified(host, source, part, scratch);
-    const verdict = await source.compareWithPeers(hash);
+    const verdict = await source.compareWithPeers(hash, taken);
     const { comparedRevision } = verdict;
     const isInconclusive = verdict.isDisputed || verdict.isInconclusive || job.isUnconfirmed === true;
     job.onVerified?.();

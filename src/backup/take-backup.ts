@@ -1,6 +1,6 @@
 /**
  * This member as the source of a backup (snapshot-pipeline.ts). It copies a pinned image of the database, and concurrently
- * computes its HashKV at the image's revision. A child process restores and encrypts the copy. If the child does not fit
+ * computes its HashKV at the image's revision, as its peers do. A child process restores and encrypts the copy. If the child does not fit
  * the memory limit, the member hashes and encrypts the copy itself.
  *
  * The event loop reads, hashes and writes in small chunks with pauses. The file is fsynced every
@@ -14,7 +14,7 @@ import { formatId } from "../membership/member.ts";
 import type { HashJob, HashSource, KeyValueHash } from "../mvcc/hash.ts";
 import { sleep } from "../platform/sleep.ts";
 import { slicerOf } from "../platform/slicer.ts";
-import type { Member } from "../server/contract/member.ts";
+import type { Member, PeerResponses } from "../server/contract/member.ts";
 import { Backend, type SnapshotImage } from "../storage/backend/backend.ts";
 import { readConsistentIndex, readFinishedCompact, readScheduledCompact } from "../storage/backend/schema.ts";
 import { EtcdError } from "../wire/errors.ts";
@@ -52,9 +52,10 @@ interface WrittenImage {
   readonly hash: KeyValueHash | undefined;
   readonly digest: FileDigest;
   readonly position: ImagePosition;
+  readonly peerHashes: Promise<PeerResponses>;
 }
 
-type MemberCopy = SnapshotCopy & Pick<WrittenImage, "position">;
+type MemberCopy = SnapshotCopy & Pick<WrittenImage, "position" | "peerHashes">;
 
 /** Takes about a millisecond to hash, followed by an equally long pause. */
 const chunkBytes = 512 * 1024;
@@ -72,7 +73,7 @@ export async function takeBackup(job: BackupJob): Promise<TakenBackup> {
     take: (part, scratch) =>
       orWithoutChild(member, takeWithChild(job, part, scratch), () => takeWithoutChild(job, part, scratch)),
     onMismatch: () => member.integrity.check(),
-    compareWithPeers: (hash) => compareWithPeers(member, hash),
+    compareWithPeers: async (hash, { peerHashes }) => compareWithPeers(member, hash, await peerHashes),
     describe: () =>
       Promise.resolve({
         clusterId: formatId(member.clusterId),
@@ -122,7 +123,7 @@ async function takeWithoutChild(job: BackupJob, part: string, scratch: string): 
 
 async function verify(
   { member, signal }: BackupJob,
-  { hash, digest, position }: WrittenImage,
+  { hash, digest, ...image }: WrittenImage,
   read: () => Promise<VerifyOutput>,
 ): Promise<MemberCopy> {
   signal.throwIfAborted();
@@ -131,7 +132,7 @@ async function verify(
     if (!signal.aborted && !(error instanceof MemoryLimitError)) await member.integrity.check();
     throw error;
   });
-  return { copy, original: hash, digest: () => Promise.resolve(digest), position };
+  return { copy, original: hash, digest: () => Promise.resolve(digest), ...image };
 }
 
 /** Reads the file back, and opens it as a database. @param hashing - undefined if the member has no hash to compare either. */
@@ -172,9 +173,9 @@ async function encryptWithoutChild(
 }
 
 /** Detects corruption in pages that the member has not cached. The backup is kept unless a majority has a different hash. */
-async function compareWithPeers(member: Member, hash: KeyValueHash): Promise<PeerVerdict> {
+async function compareWithPeers(member: Member, hash: KeyValueHash, responses: PeerResponses): Promise<PeerVerdict> {
   const { integrity } = member;
-  const { outcome, ...coverage } = { ...(await integrity.compare(hash)), reliesOnAlarm: true };
+  const { outcome, ...coverage } = { ...(await integrity.compare(hash, responses)), reliesOnAlarm: true };
   // The peer that differs may be unreachable now.
   if (outcome === "undisputed" || outcome === "uncompared")
     return { ...coverage, isDisputed: isSuspected(member), isInconclusive: outcome === "uncompared" };
@@ -204,19 +205,20 @@ async function writePart(job: BackupJob, part: string, onRevision?: (revision: n
   const signal = AbortSignal.any([job.signal, failing.signal]);
   const { compactRevision } = member.store;
   // The revision of a snapshot file is computed as the same maximum.
-  const hashing = slicerOf(member.platform.clock)
+  const imageRevision = slicerOf(member.platform.clock)
     .run("backup", image.lastRow())
-    .then((last) => {
-      const revision = Math.max(last?.main ?? 0, compactRevision, 1);
-      onRevision?.(revision);
-      return hashMember(member, revision, signal);
-    });
+    .then((last) => Math.max(last?.main ?? 0, compactRevision, 1));
+  const hashing = imageRevision.then((revision) => {
+    onRevision?.(revision);
+    return hashMember(member, revision, signal);
+  });
   // It may fail before it is awaited below.
   hashing.catch(() => undefined);
   try {
     await checkFreeSpace(job, image.size);
+    const peerHashes = member.integrity.requestHashes({ revision: await imageRevision, compactRevision });
     const [digest, hash] = await Promise.all([copyImage({ ...job, signal }, image, part), hashing]);
-    return { hash, digest, position };
+    return { hash, digest, position, peerHashes };
   } catch (error) {
     failing.abort(error);
     throw error;

@@ -19,11 +19,13 @@ export interface PeerTargetOptions {
   readonly leaderId?: bigint;
   /** The caller weighs `Comparison.copies`. */
   readonly acceptsCopy?: boolean;
+  /** Multiplies the time that a scan may take. */
+  readonly timeoutFactor?: number;
 }
 
 export function peerTarget(options: PeerTargetOptions, peer: Pick<ClusterMember, "id" | "peerUrls">): PeerTarget {
-  const { client, clusterId, requestTimeoutMs, databaseBytes, leaderId, acceptsCopy } = options;
-  const timeoutMs = requestTimeoutMs + databaseScanMs(databaseBytes);
+  const { client, clusterId, requestTimeoutMs, databaseBytes, leaderId, acceptsCopy, timeoutFactor = 1 } = options;
+  const timeoutMs = requestTimeoutMs + timeoutFactor * databaseScanMs(databaseBytes);
   const probeUrl = async (url: string): Promise<{ readonly url: string; readonly isUpstream: boolean }> => {
     const history = await client.history(url, 0, requestTimeoutMs).catch((error: unknown) => {
       // A proxy may reject the path, and upstream is the safe assumption.

@@ -8,6 +8,8 @@ import type { AlarmStore } from "../../alarm/alarm-store.ts";
 import type { AuthStore } from "../../auth/auth-store.ts";
 import type { Caller } from "../../auth/caller.ts";
 import type { Histogram } from "../../base/histogram.ts";
+import type { HashResponse } from "../../hashes/collector.ts";
+import type { PeerTarget } from "../../hashes/peer-target.ts";
 import type { Lessor } from "../../lease/lessor.ts";
 import type { ClusterMember } from "../../membership/member.ts";
 import type { Membership } from "../../membership/membership.ts";
@@ -391,6 +393,8 @@ export interface SnapshotConflict {
   readonly wasVerified: boolean;
 }
 
+export type PeerResponses = readonly HashResponse<PeerTarget>[];
+
 export interface DataIntegrity {
   /** False while the database comes from a snapshot that no second member has confirmed. */
   readonly isVerified: boolean;
@@ -401,8 +405,10 @@ export interface DataIntegrity {
   readonly snapshotConflict: SnapshotConflict | undefined;
   /** Running peers with which this member exchanges no Raft messages, because their history differs. */
   readonly isolatedMemberIds: readonly bigint[];
+  /** Requests the peers' hashes for {@link compare}. Call it when the copy begins, before a compaction can overtake it. Never rejects. */
+  requestHashes(revisions: Omit<KeyValueHash, "hash">): Promise<PeerResponses>;
   /** Compares the hash of a copy of this member's data with the reachable peers. */
-  compare(hash: KeyValueHash): Promise<CopyCoverage & { readonly outcome: CopyOutcome }>;
+  compare(hash: KeyValueHash, responses?: PeerResponses): Promise<CopyCoverage & { readonly outcome: CopyOutcome }>;
   /** Runs a corruption check now, and raises the CORRUPT alarm if it fails. */
   check(): Promise<void>;
 }

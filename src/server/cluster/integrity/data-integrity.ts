@@ -4,9 +4,9 @@ import { PRESENT } from "../../../hashes/collector.ts";
 import { type Comparison, decisive } from "../../../hashes/comparison.ts";
 import { formatId } from "../../../membership/member.ts";
 import type { KeyValueHash } from "../../../mvcc/hash.ts";
-import type { CopyOutcome, DataIntegrity, SnapshotConflict } from "../../contract/member.ts";
+import type { CopyOutcome, DataIntegrity, PeerResponses, SnapshotConflict } from "../../contract/member.ts";
 import { type CorruptionCheckParts, majorityOf, raiseAlarm, targetsOf } from "./corruption-check.ts";
-import { hashKv, type LocalHash } from "./peer-hashes.ts";
+import { hashKv, type LocalHash, unasked } from "./peer-hashes.ts";
 
 export interface IntegrityParts extends CorruptionCheckParts {
   readonly isVerificationDeferred: () => boolean;
@@ -45,8 +45,13 @@ export class MemberIntegrity implements DataIntegrity {
     return this.#parts.isolatedMemberIds();
   }
 
-  async compare(hash: KeyValueHash): ReturnType<DataIntegrity["compare"]> {
-    const comparison = await this.#compare({ ...hash, keyCount: this.#parts.store.keyCount });
+  requestHashes(revisions: Omit<KeyValueHash, "hash">): Promise<PeerResponses> {
+    const reachable = targetsOf(this.#parts);
+    return this.#parts.hashes.askEarly({ reachable, sufficient: reachable.length }, revisions, false);
+  }
+
+  async compare(hash: KeyValueHash, responses?: PeerResponses): ReturnType<DataIntegrity["compare"]> {
+    const comparison = await this.#compare({ ...hash, keyCount: this.#parts.store.keyCount }, responses);
     const hasPeer = comparison.hashes.size > 1;
     return {
       outcome: this.#outcomeOf(comparison),
@@ -99,13 +104,15 @@ export class MemberIntegrity implements DataIntegrity {
    * Large upstream members scan only to decide a difference. The alarm stops all writes, so it must not depend on a cached hash,
    * which also covers values that no longer exist.
    */
-  async #compare(hash: LocalHash): Promise<Comparison> {
+  async #compare(hash: LocalHash, responses: PeerResponses = []): Promise<Comparison> {
     const parts = this.#parts;
     const { hashes, membership, memberId } = parts;
     const peers = targetsOf(parts);
-    const scan = async (mayScan: boolean): Promise<Comparison> =>
-      hashes.compare(hash, await hashes.counterparts(peers, hash, { mayScan }));
-    const scanned = await scan(false);
+    const scan = async (mayScan: boolean, earlier: PeerResponses = []): Promise<Comparison> =>
+      hashes.compare(hash, [...earlier, ...(await hashes.counterparts(unasked(peers, earlier), hash, { mayScan }))]);
+    // A peer may have been removed since it responded.
+    const ofVoters = responses.filter(({ target }) => peers.some(({ id }) => id === target.id));
+    const scanned = await scan(false, ofVoters);
     if (scanned.absent("omitted").length === 0) return scanned;
     if (scanned.differs && majorityOf(parts, scanned) !== "none") return scanned;
     const cached = await hashes.compareCached(peers);

@@ -16,7 +16,7 @@ import type { Clock } from "../../../platform/clock.ts";
 import type { Logger } from "../../../platform/logger.ts";
 import { slicerOf } from "../../../platform/slicer.ts";
 
-export interface PeerHashesParts extends Omit<PeerTargetOptions, "databaseBytes" | "leaderId" | "acceptsCopy"> {
+export interface PeerHashesParts extends Pick<PeerTargetOptions, "client" | "clusterId" | "requestTimeoutMs"> {
   readonly memberId: bigint;
   readonly store: Store;
   readonly backend: { readonly size: number };
@@ -46,6 +46,10 @@ export async function hashKv(
   return { ...hash, hashRevision: hash.revision, currentRevision, keyCount };
 }
 
+export function unasked(peers: readonly PeerTarget[], responses: readonly PeerHash[]): PeerTarget[] {
+  return peers.filter(({ id }) => !responses.some(({ target }) => target.id === id));
+}
+
 export class PeerHashes {
   readonly #parts: PeerHashesParts;
   readonly #collector: HashCollector;
@@ -59,9 +63,9 @@ export class PeerHashes {
   target(
     peer: Pick<ClusterMember, "id" | "peerUrls">,
     databaseBytes = this.#parts.backend.size,
-    { acceptsCopy = false } = {},
+    options: Pick<PeerTargetOptions, "acceptsCopy" | "timeoutFactor"> = {},
   ): PeerTarget {
-    return peerTarget({ ...this.#parts, databaseBytes, acceptsCopy, leaderId: this.#parts.leaderId() }, peer);
+    return peerTarget({ ...this.#parts, ...options, databaseBytes, leaderId: this.#parts.leaderId() }, peer);
   }
 
   /** @throws the reason why the peer provides no hash. */
@@ -114,11 +118,13 @@ export class PeerHashes {
     const compareWith = (responses: readonly PeerHash[]): Comparison => this.compare(copy, [...earlier, ...responses]);
     const isEnough = (responses: readonly PeerHash[]): boolean =>
       compareWith(responses).confirming(this.#parts.memberId).length >= sufficient;
-    const remaining = reachable.filter((witness) => !earlier.some(({ target }) => target === witness));
-    return compareWith(await this.counterparts(remaining, copy, { mayScan, isEnough }));
+    return compareWith(await this.counterparts(unasked(reachable, earlier), copy, { mayScan, isEnough }));
   }
 
-  /** Sends the requests that {@link confirm} would send whatever the copy's hash is, while it is computed. Never rejects. */
+  /**
+   * Asks `sufficient` witnesses while the local hash is computed. A hash is comparable only if its scan begins before the next
+   * compaction, which may be less than one scan away. Never rejects.
+   */
   async askEarly(
     { reachable, sufficient }: WitnessTargets,
     { revision, compactRevision }: Pick<LocalHash, "revision" | "compactRevision">,
@@ -127,7 +133,8 @@ export class PeerHashes {
     // The request then depends on the number of keys.
     if (compactRevision === revision) return [];
     const isEnough = ({ length }: readonly PeerHash[]): boolean => length >= sufficient;
-    const responses = await this.collect(reachable, { revision, mayScan, isEnough });
+    const inTurn = sufficient < reachable.length ? { isEnough } : {};
+    const responses = await this.collect(reachable, { revision, mayScan, ...inTurn });
     // A lagging witness is asked again.
     return responses.filter(
       ({ error, hash }) =>

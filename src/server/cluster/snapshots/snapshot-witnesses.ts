@@ -11,6 +11,9 @@ import type { PeerHashes, WitnessTargets } from "../integrity/peer-hashes.ts";
 
 export const mismatchAdvice = "run `quorate doctor`, then repair or replace the member whose data is wrong";
 
+/** No sender waits for the verdict on an installed copy, and a scan that timed out would only be repeated. */
+const INSTALLED_TIMEOUT_FACTOR = 4;
+
 export interface WitnessParts {
   readonly base: MemberContext;
   readonly state: MemberState;
@@ -59,7 +62,7 @@ export async function witnessesOfInstalled(
   const members = parts.state.membership.members();
   const peers = peersWithData(parts, members);
   const voterIds = peers.filter(({ isLearner }) => !isLearner).map(({ id }) => id);
-  const targets = await reachableAmong(parts, peers, parts.state.backend.size);
+  const targets = await reachableAmong(parts, peers, parts.state.backend.size, INSTALLED_TIMEOUT_FACTOR);
   const voters = targets.filter(({ id }) => id !== senderId && voterIds.includes(id));
   const others = targets.filter((target) => !voters.includes(target));
   const areUpstream = await Promise.all(others.map((other) => other.isUpstream().catch(() => undefined)));
@@ -86,10 +89,11 @@ async function reachableAmong(
   { base, client, hashes, isIsolated }: WitnessParts,
   members: readonly ClusterMember[],
   databaseBytes: number,
+  timeoutFactor = 1,
 ): Promise<Witnesses["reachable"]> {
   const probe = async (id: bigint, url: string): Promise<Witnesses["reachable"]> => {
     await client.versions(url, base.config.electionTimeoutMs);
-    return [hashes.target({ id, peerUrls: [url] }, databaseBytes, { acceptsCopy: true })];
+    return [hashes.target({ id, peerUrls: [url] }, databaseBytes, { acceptsCopy: true, timeoutFactor })];
   };
   const probes = members
     .filter(({ id }) => !isIsolated(id))

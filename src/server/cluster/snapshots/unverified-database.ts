@@ -273,8 +273,12 @@ export class UnverifiedDatabase {
       if (!mayScan) this.#defer(verification);
       if (!mayScan && reachable.every(({ id }, at) => isCostly[at] || id === sender.id)) return cached;
     }
-    const own = await hashKv({ store: state.store, clock: base.platform.clock }, PRESENT);
-    let found = await hashes.confirm(witnesses, own, false);
+    const { currentRevision: revision, compactRevision } = state.store;
+    const [own, responses] = await Promise.all([
+      hashKv({ store: state.store, clock: base.platform.clock }, PRESENT),
+      hashes.askEarly({ reachable, sufficient: reachable.length }, { revision, compactRevision }, false),
+    ]);
+    let found = await hashes.confirm(witnesses, own, false, responses);
     const evidence = this.#evidence(verification, witnesses, sender, found);
     if (mayScan && scanCanConfirm(evidence, found.absent("omitted").length)) {
       verification.scanAtMs = this.#nowMs + verification.scans.nextMs();
