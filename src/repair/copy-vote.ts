@@ -1,5 +1,6 @@
 /** Decides between copies of a database that differ. A copy is confirmed if it has the majority on every disputed row. */
 import { rowVerdict } from "../base/corruption-verdicts.ts";
+import type { Steps, WorkMeter } from "../base/steps.ts";
 import { buckets } from "../storage/backend/bucket.ts";
 import { decodeRowKey } from "../storage/backend/row-key.ts";
 import { type DatabaseCopy, diffDatabases, isSameValue, type RowAddress } from "./database-diff.ts";
@@ -14,26 +15,30 @@ export interface StoredRow extends RowAddress {
 /** A source that is not a whole database. @returns the rows that it holds with exactly this value. */
 export type RowWitness = (rows: readonly StoredRow[]) => ReadonlySet<StoredRow>;
 
+/** The copies that one copy differs from, and in which rows. */
+type Disputes = Map<DatabaseCopy, readonly RowAddress[]>;
+
 export class CopyVote {
-  /** For each copy, the copies that it differs from, and in which rows. */
-  readonly #disputes = new Map<DatabaseCopy, Map<DatabaseCopy, readonly RowAddress[]>>();
+  readonly #disputes = new Map<DatabaseCopy, Disputes>();
   readonly #origins = new Map<DatabaseCopy, string | undefined>();
 
-  /**
-   * Compares `copy` with all earlier ones.
-   *
-   * @param origin - copies of one origin share a vote. Undefined: it may derive from any copy that it agrees with, as a backup does.
-   */
-  add(copy: DatabaseCopy, origin: string | undefined): void {
-    this.#origins.set(copy, origin);
-    const disputes = new Map<DatabaseCopy, readonly RowAddress[]>();
-    for (const [other, otherDisputes] of this.#disputes) {
-      const rows: RowAddress[] = [];
-      for (const row of diffDatabases(copy, other)) if (rows.push(row) === disputedRowsMax) break;
-      if (rows.length === 0) continue;
-      disputes.set(other, rows);
-      otherDisputes.set(copy, rows);
+  /** Compares `copy` with all earlier ones. */
+  *compare(copy: DatabaseCopy, meter: WorkMeter): Steps<Disputes> {
+    const disputes: Disputes = new Map();
+    for (const other of this.#disputes.keys()) {
+      const rows = yield* diffDatabases(copy, other, disputedRowsMax, meter);
+      if (rows.length > 0) disputes.set(other, rows);
     }
+    return disputes;
+  }
+
+  /**
+   * @param origin - copies of one origin share a vote. Undefined: it may derive from any copy that it agrees with, as a backup does.
+   * @param disputes - from {@link compare}.
+   */
+  add(copy: DatabaseCopy, origin: string | undefined, disputes: Disputes): void {
+    this.#origins.set(copy, origin);
+    for (const [other, rows] of disputes) this.#disputes.get(other)?.set(copy, rows);
     this.#disputes.set(copy, disputes);
   }
 

@@ -1,8 +1,9 @@
 /**
  * Compares two database files of one cluster row by row. Unlike HashKV this works for files at different revisions and compact
- * revisions, covers leases, users and roles, and identifies the rows that differ.
+ * revisions, covers leases, users and roles, and identifies the rows that differ. A step may block for its reads.
  */
 import { asBuffer, copyBytes } from "../base/bytes.ts";
+import type { Steps, WorkMeter } from "../base/steps.ts";
 import { PairReader } from "../mvcc/stored-pair.ts";
 import type { Disk } from "../platform/disk.ts";
 import { type Bucket, buckets } from "../storage/backend/bucket.ts";
@@ -54,13 +55,15 @@ export class DatabaseCopy {
   }
 
   /** Decodes every revision, as a member does at startup. {@link diffDatabases} relies on it. @throws {CorruptionError} */
-  checkRows(): void {
+  *checkRows(meter: WorkMeter): Steps<void> {
     const pair = new PairReader();
     const rows = this.cursor(buckets.key);
     if (rows === undefined) return;
     for (rows.first(); rows.valid; rows.next()) {
       decodeRowKey(rows.key);
-      pair.read(rows.value);
+      const { value } = rows;
+      pair.read(value);
+      if (meter.spendBytes(value.length)) yield;
     }
   }
 
@@ -73,20 +76,45 @@ export function isSameValue(a: Uint8Array | undefined, b: Uint8Array | undefined
   return a === undefined || b === undefined ? a === b : Buffer.compare(a, b) === 0;
 }
 
-/** Yields the rows whose difference neither replication lag nor compaction explains. */
-export function* diffDatabases(a: DatabaseCopy, b: DatabaseCopy): Generator<RowAddress> {
-  yield* diffRevisions(a, b);
+/** @returns the first `countMax` rows whose difference neither replication lag nor compaction explains. */
+export function* diffDatabases(
+  a: DatabaseCopy,
+  b: DatabaseCopy,
+  countMax: number,
+  meter: WorkMeter,
+): Steps<RowAddress[]> {
+  const found: RowAddress[] = [];
+  function* collect(bucket: Bucket, isUnexplained: (row: JoinedRow) => boolean): Steps<void> {
+    yield* joinRows(bucket, [a, b], meter, (row) => {
+      if (!isSameValue(row.inA, row.inB) && isUnexplained(row)) found.push({ bucket, key: copyBytes(row.key) });
+      return found.length >= countMax;
+    });
+  }
+  yield* collect(buckets.key, ({ key, inA, inB }) => {
+    const [holder, other] = inA === undefined ? [b, a] : [a, b];
+    const { main } = decodeRowKey(key);
+    const isExpected = main > other.compactRevision && (main <= other.revision || other.index > holder.index);
+    return isExpected || (inA !== undefined && inB !== undefined);
+  });
+  for (const [holder, other] of [
+    [a, b],
+    [b, a],
+  ]) {
+    if (found.length >= countMax) break;
+    for (const key of yield* lostBelowCompaction(holder, other, meter)) found.push({ bucket: buckets.key, key });
+  }
   const isSameAuth = isSameValue(a.get(buckets.auth, authRevisionKey), b.get(buckets.auth, authRevisionKey));
-  for (const bucket of isSameAuth ? [buckets.authRoles, buckets.authUsers] : []) {
-    for (const row of unequalRows(bucket, a, b)) if (!differsOnlyBySalt(row)) yield { bucket, key: row.key };
-  }
+  for (const bucket of isSameAuth ? [buckets.authRoles, buckets.authUsers] : [])
+    yield* collect(bucket, (row) => !differsOnlyBySalt(row));
   // A lease ID can be granted again with another TTL, so leases are comparable only at the same index.
-  if (a.index !== b.index) return;
-  for (const { key, inA, inB } of unequalRows(buckets.lease, a, b)) {
-    // Members that persist checkpoints append the remaining TTL to the row.
-    const length = Math.min(inA?.length ?? 0, inB?.length ?? 0);
-    if (!isSameValue(inA?.subarray(0, length), inB?.subarray(0, length))) yield { bucket: buckets.lease, key };
-  }
+  if (a.index === b.index) yield* collect(buckets.lease, isOtherLease);
+  return found.slice(0, countMax);
+}
+
+/** Members that persist checkpoints append the remaining TTL to the row. */
+function isOtherLease({ inA, inB }: JoinedRow): boolean {
+  const length = Math.min(inA?.length ?? 0, inB?.length ?? 0);
+  return !isSameValue(inA?.subarray(0, length), inB?.subarray(0, length));
 }
 
 /** Before 3.5 each member hashed a new password itself, with a random salt. Such user rows survive upgrades. */
@@ -99,50 +127,44 @@ function differsOnlyBySalt({ inA, inB }: JoinedRow): boolean {
   return isOtherSalt && a.replace(bcrypt, "") === b.replace(bcrypt, "");
 }
 
-function* diffRevisions(a: DatabaseCopy, b: DatabaseCopy): Generator<RowAddress> {
-  for (const { key, inA, inB } of unequalRows(buckets.key, a, b)) {
-    const [holder, other] = inA === undefined ? [b, a] : [a, b];
-    const { main } = decodeRowKey(key);
-    const isExpected = main > other.compactRevision && (main <= other.revision || other.index > holder.index);
-    if (isExpected || (inA !== undefined && inB !== undefined)) yield { bucket: buckets.key, key };
-  }
-  yield* lostBelowCompaction(a, b);
-  yield* lostBelowCompaction(b, a);
-}
-
-/** Rows of `holder` that were live at the compact revision of `other`, and that `other` therefore must have kept. */
-function* lostBelowCompaction(holder: DatabaseCopy, other: DatabaseCopy): Generator<RowAddress> {
+/** The keys of the rows of `holder` that were live at the compact revision of `other`, and that `other` therefore must have kept. */
+function* lostBelowCompaction(
+  holder: DatabaseCopy,
+  other: DatabaseCopy,
+  meter: WorkMeter,
+): Steps<Iterable<Uint8Array>> {
   // A holder that ends earlier cannot show which rows were superseded.
-  if (holder.revision < other.compactRevision) return;
+  if (holder.revision < other.compactRevision) return [];
   const pair = new PairReader();
   const missing = new Map<string, Uint8Array>();
-  for (const { key, inA, inB } of joinRows(buckets.key, holder, other)) {
+  yield* joinRows(buckets.key, [holder, other], meter, ({ key, inA, inB }) => {
     const { main, tombstone } = decodeRowKey(key);
-    if (main > other.compactRevision) break;
+    if (main > other.compactRevision) return true;
     const value = inA ?? inB;
     // The row that a revision bump writes is empty.
-    if (value === undefined || value.length === 0 || (inB !== undefined && missing.size === 0)) continue;
+    if (value === undefined || value.length === 0 || (inB !== undefined && missing.size === 0)) return false;
     const userKey = asBuffer(pair.read(value).key).toString("latin1");
     if (inB === undefined && !tombstone) missing.set(userKey, copyBytes(key));
     else missing.delete(userKey);
-  }
-  for (const key of missing.values()) yield { bucket: buckets.key, key };
+    return false;
+  });
+  return missing.values();
 }
 
+/** Views. */
 interface JoinedRow {
   readonly key: Uint8Array;
   readonly inA: Uint8Array | undefined;
   readonly inB: Uint8Array | undefined;
 }
 
-/** Keys are owned, values are views. */
-function* unequalRows(bucket: Bucket, a: DatabaseCopy, b: DatabaseCopy): Generator<JoinedRow> {
-  for (const row of joinRows(bucket, a, b))
-    if (!isSameValue(row.inA, row.inB)) yield { ...row, key: copyBytes(row.key) };
-}
-
-/** A full outer join, in key order. */
-function* joinRows(bucket: Bucket, a: DatabaseCopy, b: DatabaseCopy): Generator<JoinedRow> {
+/** A full outer join, in key order. @param visit - returns true to end it. */
+function* joinRows(
+  bucket: Bucket,
+  [a, b]: readonly [DatabaseCopy, DatabaseCopy],
+  meter: WorkMeter,
+  visit: (row: JoinedRow) => boolean,
+): Steps<void> {
   const [left, right] = [a.cursor(bucket), b.cursor(bucket)];
   let leftKey = left?.first() === true ? left.key : undefined;
   let rightKey = right?.first() === true ? right.key : undefined;
@@ -152,7 +174,8 @@ function* joinRows(bucket: Bucket, a: DatabaseCopy, b: DatabaseCopy): Generator<
     if (key === undefined) return;
     const inA = isSameValue(leftKey, key) ? left?.value : undefined;
     const inB = isSameValue(rightKey, key) ? right?.value : undefined;
-    yield { key, inA, inB };
+    if (visit({ key, inA, inB })) return;
+    if (meter.spendBytes((inA ?? inB)?.length ?? 0)) yield;
     if (inA !== undefined) leftKey = left?.next() === true ? left.key : undefined;
     if (inB !== undefined) rightKey = right?.next() === true ? right.key : undefined;
   }

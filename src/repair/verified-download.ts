@@ -8,10 +8,11 @@ import { methods } from "../client/methods.ts";
 import { downloadSnapshot } from "../client/tools/snapshot-download.ts";
 import type { Logger } from "../platform/logger.ts";
 import type { Platform } from "../platform/platform.ts";
+import { slicerOf } from "../platform/slicer.ts";
 import { tryRemove } from "../platform/try-remove.ts";
 import { markers } from "../storage/member/file-kinds.ts";
 import { MemberFiles } from "../storage/member/member-files.ts";
-import { checkDatabase } from "../storage/bbolt/check.ts";
+import { checkDatabaseInSteps } from "../storage/bbolt/check.ts";
 import { BoltDb } from "../storage/bbolt/db.ts";
 import { tryReadWal } from "../storage/wal/wal-reader.ts";
 import { salvageWal } from "../storage/wal/salvage.ts";
@@ -127,18 +128,19 @@ export class VerifiedDownload {
   }
 
   async #download(source: MemberReport): Promise<void> {
-    const { disk } = this.#parts.platform;
+    const { disk, clock } = this.#parts.platform;
+    const slicer = slicerOf(clock);
     const path = this.#temporaryPath();
     await download(this.#parts, source, path);
     const db = BoltDb.open(disk, path, { readOnly: true });
     try {
-      const errors = checkDatabase(db);
+      const errors = await slicer.run("repair", checkDatabaseInSteps(db, slicer.meter));
       if (errors.length > 0) throw new Error(errors[0]);
     } finally {
       db.close();
     }
     const copy = new DatabaseCopy(disk, path, source.name);
-    this.#add(copy, String(source.id));
+    await this.#add(copy, String(source.id));
     this.#downloads.push({ source, path, copy });
   }
 
@@ -150,14 +152,16 @@ export class VerifiedDownload {
     const committed = contents?.entries.filter(({ index }) => index <= contents.hardState.commit) ?? [];
     if (committed.length === 0) return undefined;
     const copy = await replayWal(platform, committed, this.#temporaryPath());
-    this.#add(copy, "WAL");
+    await this.#add(copy, "WAL");
     return copy;
   }
 
-  #add(copy: DatabaseCopy, origin: string): void {
+  /** In slices, because the member must respond to its liveness probe. */
+  async #add(copy: DatabaseCopy, origin: string): Promise<void> {
+    const slicer = slicerOf(this.#parts.platform.clock);
     this.#open.push(copy);
-    copy.checkRows();
-    this.#vote.add(copy, origin);
+    await slicer.run("repair", copy.checkRows(slicer.meter));
+    this.#vote.add(copy, origin, await slicer.run("repair", this.#vote.compare(copy, slicer.meter)));
   }
 
   /** After a crash, the next start removes files whose name begins with `tmp`. */

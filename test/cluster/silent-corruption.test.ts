@@ -7,6 +7,7 @@ import { AlarmType } from "../../src/alarm/alarm-store.ts";
 import { saveBackup } from "../../src/cli/quorate/backup/save.ts";
 import { readBackupDirectory } from "../../src/cli/quorate/doctor/examine.ts";
 import { methods } from "../../src/client/methods.ts";
+import { slicerOf } from "../../src/platform/slicer.ts";
 import { replaceMember } from "../../src/repair/replace-member.ts";
 import { findCorruptVoters } from "../../src/repair/source-check.ts";
 import type { Member } from "../../src/server/contract/member.ts";
@@ -160,6 +161,25 @@ test.each([
   await fleet.run(fleet.restart("m2"));
   expect(get(member("m2"), "pay")).toBe(value);
   expect(fleet.machine("m2").hasLogged("the database of a peer is corrupt")).toBe(true);
+});
+
+test("a repair compares its downloads in slices, so that it passes a liveness probe", async () => {
+  await start();
+  for (let number = 0; number < 200; number++)
+    await fleet.run(put(member("m1"), `large-${number}`, "x".repeat(20_000)));
+  destroyMetaPages("m2");
+  const restarting = fleet.restart("m2");
+  const { disk, clock } = fleet.machine("m2").platform!;
+  slicerOf(clock).meter.unitsPerStep = 16;
+  const reads = { total: 0, inIteration: 0, max: 0 };
+  disk.onBlockingRead = (path) => {
+    if (!path.includes("tmp.repair")) return;
+    if (reads.inIteration === 0) clock.nextIteration(() => (reads.inIteration = 0));
+    reads.total++;
+    reads.max = Math.max(reads.max, ++reads.inIteration);
+  };
+  await fleet.run(restarting);
+  expect(reads.max).toBeLessThan(reads.total / 10);
 });
 
 test("without a majority neither a repair nor a replacement changes anything", async () => {

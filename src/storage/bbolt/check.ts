@@ -4,6 +4,7 @@
  * wrong type. See etcd-io/bbolt tx_check.go.
  */
 import { CorruptionError } from "../../base/corruption.ts";
+import { runToCompletion, type Steps, WorkMeter } from "../../base/steps.ts";
 import type { Bucket } from "./bucket.ts";
 import type { PageSource } from "./cursor.ts";
 import type { BoltDb } from "./db.ts";
@@ -16,10 +17,15 @@ const problemsMax = 100;
 
 /** Checks the newest committed state. @returns a description of each error; empty if the file is consistent. */
 export function checkDatabase(db: BoltDb): string[] {
+  return runToCompletion(checkDatabaseInSteps(db, new WorkMeter(Infinity)));
+}
+
+/** Like {@link checkDatabase}. A step may block for its reads. */
+export function* checkDatabaseInSteps(db: BoltDb, meter: WorkMeter): Steps<string[]> {
   const tx = db.begin(false);
   const scan = tx.openTransientScan();
   try {
-    return new Check(tx, db, scan).run();
+    return yield* new Check(tx, db, scan, meter).run();
   } finally {
     scan.close();
     tx.rollback();
@@ -30,11 +36,13 @@ class Check {
   readonly #tx: Tx;
   readonly #db: BoltDb;
   readonly #scan: PageSource;
+  readonly #meter: WorkMeter;
   readonly #problems: string[] = [];
   readonly #reached: Uint8Array;
   readonly #freed: Uint8Array;
 
-  constructor(tx: Tx, db: BoltDb, scan: PageSource) {
+  constructor(tx: Tx, db: BoltDb, scan: PageSource, meter: WorkMeter) {
+    this.#meter = meter;
     this.#scan = scan;
     this.#tx = tx;
     this.#db = db;
@@ -42,13 +50,13 @@ class Check {
     this.#freed = new Uint8Array(tx.meta.highWater);
   }
 
-  run(): string[] {
+  *run(): Steps<string[]> {
     try {
-      for (const id of this.#db.freeIds()) if (id < this.#freed.length) this.#freed[id] = 1;
+      for (const id of yield* this.#db.freeIds()) if (id < this.#freed.length) this.#freed[id] = 1;
       this.#reached.fill(1, 0, 2);
       const { freelist } = this.#tx.meta;
       if (freelist !== undefined) this.#reached.fill(1, freelist, freelist + this.#db.storedFreelistPages());
-      this.#checkBucket(this.#tx.root);
+      yield* this.#checkBucket(this.#tx.root);
       for (let id = 2; id < this.#reached.length; id++) {
         if (this.#reached[id] === 0 && this.#freed[id] === 0) this.#report(`page ${id}: unreachable unfreed`);
       }
@@ -63,30 +71,31 @@ class Check {
     if (this.#problems.length < problemsMax) this.#problems.push(problem);
   }
 
-  #checkBucket(bucket: Bucket): void {
+  *#checkBucket(bucket: Bucket): Steps<void> {
     if (bucket.rootPage === 0) return;
-    this.#checkPage(bucket, bucket.rootPage, undefined, undefined, 0);
+    yield* this.#checkPage(bucket, bucket.rootPage, undefined, undefined, 0);
   }
 
   /** @param first - the page's key in its parent. @param end - an exclusive upper bound on the page's keys. */
-  #checkPage(
+  *#checkPage(
     bucket: Bucket,
     id: number,
     first: Uint8Array | undefined,
     end: Uint8Array | undefined,
     depth: number,
-  ): void {
+  ): Steps<void> {
     const page = this.#page(id);
+    if (this.#meter.spendBytes(page.bytes.length)) yield;
     if (depth > treeDepthMax || !this.#reach(page)) return;
     this.#checkKeys(page, first, end);
     for (let index = 0; index < page.count; index++) {
       if (!page.isLeaf) {
         const next = index + 1 < page.count ? page.keyAt(index + 1) : end;
-        this.#checkPage(bucket, page.childAt(index), page.keyAt(index), next, depth + 1);
+        yield* this.#checkPage(bucket, page.childAt(index), page.keyAt(index), next, depth + 1);
       } else if (page.isBucketAt(index)) {
         const child = bucket.bucket(page.keyAt(index));
         if (child === undefined) this.#report(`page ${id}: bucket ${index} cannot be found by its name`);
-        else this.#checkBucket(child);
+        else yield* this.#checkBucket(child);
       }
     }
     if (page.count === 0 && depth > 0) this.#report(`page ${id}: empty below a branch`);

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import * as fc from "fast-check";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { fullOr } from "../../../test/support/counts.ts";
+import { runToCompletion } from "../../base/steps.ts";
 import { createNodePlatform, createStderrLogger } from "../../platform/node/index.ts";
 import { checkDatabase } from "./check.ts";
 import { BoltDb } from "./db.ts";
@@ -114,9 +115,11 @@ test("pages that a commit replaces leave the page cache, and readers of the prev
   const reader = db.begin(false);
   await write("new");
   const isCached = (id: number): boolean => reader.cached(id) !== undefined;
-  const used = Array.from({ length: db.meta.highWater }, (_, id) => id).filter((id) => !db.freeIds().includes(id));
+  const used = Array.from({ length: db.meta.highWater }, (_, id) => id).filter(
+    (id) => !runToCompletion(db.freeIds()).includes(id),
+  );
   expect(used.filter(isCached).length).toBeGreaterThan(10);
-  expect(db.freeIds().filter(isCached)).toEqual([]);
+  expect(runToCompletion(db.freeIds()).filter(isCached)).toEqual([]);
   expect(contents(reader.bucket(bytes("b"))!).every(([, value]) => value === "old".repeat(100))).toBe(true);
   reader.rollback();
   db.close();
@@ -158,7 +161,7 @@ test("one byte too many splits a leaf; appended rows fill pages to the fill perc
   const read = db.begin(false);
   expect(contents(read.bucket(bytes("key"))!).map(([key]) => key)).toEqual(keys.map(text));
   // A row takes 316 bytes, so 11 rows fit in 90% of a page: 91 leaves, one branch, one root.
-  expect(db.meta.highWater - db.freeIds().length).toBeLessThan(100);
+  expect(db.meta.highWater - runToCompletion(db.freeIds()).length).toBeLessThan(100);
   read.rollback();
   db.close();
 });

@@ -230,8 +230,8 @@ export class BoltDb {
   }
 
   /** IDs of the free and pending pages, for the check. For a read-only file they are found by walking the tree. */
-  freeIds(): number[] {
-    return this.#options.readOnly === true ? runToCompletion(this.#findFree()).ids() : this.#host.freelist.ids();
+  *freeIds(): Steps<number[]> {
+    return (this.#options.readOnly === true ? yield* this.#findFree() : this.#host.freelist).ids();
   }
 
   /** Number of pages of the stored free list. The meta page must refer to one. @throws {CorruptionError} */

@@ -4,6 +4,7 @@
  */
 import { join } from "node:path";
 import { CorruptionError } from "../../base/corruption.ts";
+import { runToCompletion, WorkMeter } from "../../base/steps.ts";
 import type { Disk } from "../../platform/disk.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { VirtualDrive } from "../../platform/virtual/drive.ts";
@@ -76,7 +77,7 @@ class Comparer {
     let copy: DatabaseCopy | undefined;
     try {
       copy = new DatabaseCopy(disk, database.path, name);
-      copy.checkRows();
+      runToCompletion(copy.checkRows(new WorkMeter(Infinity)));
     } catch (error) {
       copy?.close();
       if (!(error instanceof CorruptionError)) throw error;
@@ -90,7 +91,8 @@ class Comparer {
 
   add(candidate: Candidate): void {
     this.#candidates.push(candidate);
-    this.#vote.add(candidate.copy, candidate.origin);
+    const disputes = runToCompletion(this.#vote.compare(candidate.copy, new WorkMeter(Infinity)));
+    this.#vote.add(candidate.copy, candidate.origin, disputes);
   }
 
   result(): SourceComparison {
