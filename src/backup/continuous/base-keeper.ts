@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { InvariantError } from "../../base/assert.ts";
 import { Backoff } from "../../base/backoff.ts";
 import { formatId } from "../../membership/member.ts";
+import { sleep } from "../../platform/sleep.ts";
 import { tryRemoveAsync } from "../../platform/try-remove.ts";
 import type { BackupProblem, TakenBase } from "../../server/contract/backup-counters.ts";
 import { MemoryLimitError } from "../child-memory.ts";
@@ -16,7 +17,7 @@ import { manifestOf } from "../repository/timeline.ts";
 import { unlessPermanent } from "../store/object-store.ts";
 import { putFile, putJson } from "../store/transfer.ts";
 import { scratchDirOf, takeBackup } from "../take-backup.ts";
-import { type BackupContext, reportProblem } from "./context.ts";
+import { type BackupContext, reportProblem, tickMs } from "./context.ts";
 import { TimelineChecker } from "./timeline-checker.ts";
 import type { TimelineFinder } from "./timeline-finder.ts";
 import type { TimelineState } from "./timeline-state.ts";
@@ -25,6 +26,8 @@ import type { TimelineState } from "./timeline-state.ts";
 const replayMax = { entries: 2_000_000, segments: 25_000, bytes: 256 << 20 };
 const checkIntervalMs = 600_000;
 const retryMs = { first: 2_000, max: 600_000 };
+/** After each part of this size, the upload of a base waits for a backlog of changes, for this long at most. */
+const yielding = { bytes: 8 << 20, msMax: 10_000 };
 
 export class BaseKeeper {
   /** The IDs of the timelines because of which a restore would ask for `--timeline`. */
@@ -33,6 +36,7 @@ export class BaseKeeper {
   readonly #state: TimelineState;
   readonly #checker: TimelineChecker;
   readonly #finder: TimelineFinder;
+  readonly #hasBacklog: () => boolean;
   readonly #sinceMs: number;
   #sinceBase = { segments: 0, bytes: 0 };
   #isBaseWanted = false;
@@ -48,7 +52,9 @@ export class BaseKeeper {
   #notBeforeMs = 0;
   readonly #backoff = new Backoff(retryMs);
 
-  constructor(context: BackupContext, state: TimelineState, finder: TimelineFinder) {
+  /** @param hasBacklog - whether this member is uploading changes, and has more than one segment of them. */
+  constructor(context: BackupContext, state: TimelineState, finder: TimelineFinder, hasBacklog: () => boolean) {
+    this.#hasBacklog = hasBacklog;
     this.#context = context;
     this.#state = state;
     this.#checker = new TimelineChecker(context, state, finder);
@@ -214,7 +220,7 @@ export class BaseKeeper {
       const position = { timeline: timeline.id, index, fingerprint: entry && fingerprintOf(entry) };
       // The note comes first, because a base counts without its record.
       if (isDisputed) await this.#state.addNote({ kind: "disputed", index, timeMs });
-      await putFile(store, key, { disk, path: join(directory, name) }, signal);
+      await putFile(store, key, { disk, path: join(directory, name), beforeRead: this.#yieldToChanges() }, signal);
       counters.uploadedBytes += size;
       await putJson(store, `${key}.json`, { ...facts, ...position, manifest: manifestOf(timeline) }, signal);
       // The next check reports a denied read.
@@ -233,6 +239,19 @@ export class BaseKeeper {
     } finally {
       await tryRemoveAsync(disk, directory, log, { recursive: true });
     }
+  }
+
+  /** Changes that get too little bandwidth leave the WAL before they are uploaded, which ends the timeline and this base. */
+  #yieldToChanges(): (position: number) => Promise<void> {
+    const { clock } = this.#context.member.platform;
+    let yieldedAt = 0;
+    return async (position) => {
+      if (position - yieldedAt < yielding.bytes) return;
+      yieldedAt = position;
+      const untilMs = clock.monotonic() + yielding.msMax;
+      while (this.#hasBacklog() && !this.#state.signal.aborted && clock.monotonic() < untilMs)
+        await sleep(clock, tickMs);
+    };
   }
 
   /** The newest base of this Raft log. */

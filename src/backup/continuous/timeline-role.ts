@@ -73,7 +73,8 @@ export class TimelineRole {
     this.head = head;
     this.isUploader = waitsOf(context).isAlone || head.member === this.#ownId;
     this.sinceMs = this.#tookOverMs = this.#listedMs = this.#clock.monotonic();
-    this.bases = new BaseKeeper(context, state, finder);
+    const hasBacklog = (): boolean => this.isUploader && this.#hasBacklog && !parts.failures.isFailing;
+    this.bases = new BaseKeeper(context, state, finder, hasBacklog);
     this.#backfill = new Backfill(context, state, writer, lag.journal.copy());
   }
 

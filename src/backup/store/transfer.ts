@@ -43,15 +43,23 @@ export async function getJson(store: ObjectStore, key: string, signal?: AbortSig
   }
 }
 
+export interface SourceFile {
+  readonly disk: Disk;
+  readonly path: string;
+  /** Delays the upload of the bytes at `position`. */
+  readonly beforeRead?: (position: number) => Promise<void>;
+}
+
 export async function putFile(
   store: ObjectStore,
   key: string,
-  { disk, path }: { readonly disk: Disk; readonly path: string },
+  { disk, path, beforeRead }: SourceFile,
   signal?: AbortSignal,
 ): Promise<void> {
   const file = await disk.openAsync(path, "read");
   try {
     const read = async (position: number, length: number): Promise<Uint8Array> => {
+      await beforeRead?.(position);
       const bytes = Buffer.allocUnsafeSlow(length);
       if ((await file.read(bytes, position)) < length) throw new Error(`${path} was truncated during its upload`);
       return bytes;
