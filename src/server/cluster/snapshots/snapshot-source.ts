@@ -17,12 +17,11 @@ import type { Clock } from "../../../platform/clock.ts";
 import type { Logger } from "../../../platform/logger.ts";
 import type { Backend, SnapshotImage } from "../../../storage/backend/backend.ts";
 import { readConsistentIndex, readTerm } from "../../../storage/backend/schema.ts";
+import { blocksWrites } from "../../../storage/backend/stalled-reader.ts";
 import { type ConfState, createConfState, type Message } from "../../../wire/raft/types.ts";
 
 /** The same limit as in etcd. Each transfer pins the pages of its image. */
 const SENDING_MAX = 16;
-/** Every commit frees a few pages, so an image that holds less is not the cause of a shortage. */
-const HARMLESS_BYTES_MAX = 1 << 20;
 
 export interface SnapshotSourceParts {
   readonly backend: Backend;
@@ -54,7 +53,7 @@ export class SnapshotSource {
   }
 
   #sendImage(message: Message, image: SnapshotImage, transport: PeerTransport): void {
-    const { clock, log, memberId } = this.#parts;
+    const { backend, clock, log, memberId, quotaBytes } = this.#parts;
     const snapshot = {
       data: v2StoreOf(image),
       metadata: {
@@ -76,7 +75,7 @@ export class SnapshotSource {
           if (position + count === image.size) image.close();
           return count;
         },
-        blocksWrites: () => this.#pinsTooMuch(),
+        blocksWrites: () => blocksWrites(backend.sizeInUse - backend.sizeNeeded, backend.sizeInUse, quotaBytes),
         close: (sent) => {
           image.close();
           this.#sending--;
@@ -85,13 +84,6 @@ export class SnapshotSource {
         },
       },
     );
-  }
-
-  /** Whether the free pages that open views keep from reuse exceed a quarter of the space that is left. */
-  #pinsTooMuch(): boolean {
-    const { backend, quotaBytes } = this.#parts;
-    const pinnedBytes = backend.sizeInUse - backend.sizeNeeded;
-    return pinnedBytes > Math.max(HARMLESS_BYTES_MAX, (quotaBytes - backend.sizeInUse) / 4);
   }
 }
 
