@@ -163,14 +163,15 @@ async function writeAll(to: DiskFile, reader: ReadableStreamDefaultReader<Uint8A
 }
 
 /** Computes the size and SHA-256 of a file. */
-export async function digestFile(disk: Disk, path: string, signal?: AbortSignal): Promise<FileDigest> {
+/** @param beforeRead - may throw to abort. */
+export async function digestFile(disk: Disk, path: string, beforeRead?: () => void): Promise<FileDigest> {
   const file = await disk.openAsync(path, "read");
   const hash = createHash("sha256");
   const chunk = new Uint8Array(chunkSize);
   let size = 0;
   try {
     for (;;) {
-      signal?.throwIfAborted();
+      beforeRead?.();
       const count = await file.read(chunk, size);
       if (count === 0) break;
       hash.update(chunk.subarray(0, count));

@@ -21,6 +21,7 @@ import { EtcdError } from "../wire/errors.ts";
 import type { BackupTool, VerifyOutput } from "./backup-tool.ts";
 import { MemoryLimitError } from "./child-memory.ts";
 import { createEncrypter, digestFile, encryptFile, type FileDigest } from "./encrypt.ts";
+import { type GuardedJob, noteProgress, unlessHung } from "./hang-guard.ts";
 import { spaceForBackup } from "./publish-snapshot.ts";
 import {
   type PeerVerdict,
@@ -31,8 +32,7 @@ import {
   type SnapshotSource,
 } from "./snapshot-pipeline.ts";
 
-export interface BackupJob extends SnapshotJob {
-  readonly member: Member;
+export interface BackupJob extends SnapshotJob, GuardedJob {
   readonly tool: BackupTool;
   /** Aborts the backup. */
   readonly signal: AbortSignal;
@@ -115,7 +115,9 @@ async function takeWithoutChild(job: BackupJob, part: string, scratch: string): 
   try {
     // The member's key index shows which compacted rows count. The job keeps that index from being compacted further.
     const written = await writePart(job, part, (revision) => (hashing = startHash(member, revision, "file")));
-    return await verify(job, written, () => hashCopy(job, part, written.digest, hashing));
+    return await unlessHung(job, (guarded) =>
+      verify(guarded, written, () => hashCopy(guarded, part, written.digest, hashing)),
+    );
   } finally {
     hashing?.close();
   }
@@ -137,13 +139,13 @@ async function verify(
 
 /** Reads the file back, and opens it as a database. @param hashing - undefined if the member has no hash to compare either. */
 async function hashCopy(
-  { member, signal }: BackupJob,
+  job: BackupJob,
   part: string,
   written: FileDigest,
   hashing: HashJob | undefined,
 ): Promise<VerifyOutput> {
-  const { disk, clock, log } = member.platform;
-  if ((await digestFile(disk, part, signal)).sha256 !== written.sha256)
+  const { disk, clock, log } = job.member.platform;
+  if ((await digestFile(disk, part, () => noteProgress(job))).sha256 !== written.sha256)
     throw new Error(`${part} differs from what was written`);
   const copy = await Backend.open(disk, clock, log, part, { readOnly: true, pageCacheBytes: copyCacheBytes });
   try {
@@ -153,7 +155,7 @@ async function hashCopy(
     };
     const revisions = await slicerOf(clock).run("backup", reading(readRevisions));
     hashing?.readFrom(copy.pin());
-    return { ...revisions, hash: hashing === undefined ? 0 : (await finishHash(member, hashing, signal)).hash };
+    return { ...revisions, hash: hashing === undefined ? 0 : (await finishHash(job, hashing)).hash };
   } finally {
     await copy.close();
   }
@@ -215,9 +217,10 @@ async function writePart(job: BackupJob, part: string, onRevision?: (revision: n
   // It may fail before it is awaited below.
   hashing.catch(() => undefined);
   try {
-    await checkFreeSpace(job, image.size);
+    await unlessHung(job, () => checkFreeSpace(job, image.size));
     const peerHashes = member.integrity.requestHashes({ revision: await imageRevision, compactRevision });
-    const [digest, hash] = await Promise.all([copyImage({ ...job, signal }, image, part), hashing]);
+    const copying = unlessHung({ ...job, signal }, (guarded) => copyImage(guarded, image, part));
+    const [digest, hash] = await Promise.all([copying, hashing]);
     return { hash, digest, position, peerHashes };
   } catch (error) {
     failing.abort(error);
@@ -240,7 +243,8 @@ async function checkFreeSpace({ member, directory }: BackupJob, size: number): P
   );
 }
 
-async function copyImage({ member, signal }: BackupJob, image: SnapshotImage, part: string): Promise<FileDigest> {
+async function copyImage(job: BackupJob, image: SnapshotImage, part: string): Promise<FileDigest> {
+  const { member } = job;
   const { disk, clock } = member.platform;
   const inner = createHash("sha256");
   const outer = createHash("sha256");
@@ -248,11 +252,12 @@ async function copyImage({ member, signal }: BackupJob, image: SnapshotImage, pa
   // The file already exists on a retry.
   const file = await disk.openAsync(part, "create", 0o600);
   try {
+    noteProgress(job);
     await file.truncateAsync(0);
     let position = 0;
     let synced = 0;
     while (position < image.size) {
-      signal.throwIfAborted();
+      noteProgress(job);
       const startedMs = clock.monotonic();
       const count = await image.read(buffer, position);
       if (count === 0) throw new EtcdError("corrupt");
@@ -285,7 +290,7 @@ export async function hashMember(
 ): Promise<KeyValueHash | undefined> {
   // The copy is read from the file, so a hash of the file would match even when the file is corrupt.
   const job = startHash(member, revision, "cache");
-  return job && finishHash(member, job, signal);
+  return job && finishHash({ member, signal }, job);
 }
 
 function startHash({ store }: Member, revision: number, source: HashSource): HashJob | undefined {
@@ -295,11 +300,12 @@ function startHash({ store }: Member, revision: number, source: HashSource): Has
   return requested !== 0 && requested < store.compactRevision ? undefined : store.hashKv(requested, source);
 }
 
-async function finishHash(member: Member, job: HashJob, signal: AbortSignal): Promise<KeyValueHash> {
+async function finishHash(backup: GuardedJob, job: HashJob): Promise<KeyValueHash> {
+  const { member } = backup;
   const { platform } = member;
   try {
     for (;;) {
-      signal.throwIfAborted();
+      noteProgress(backup);
       const startedMs = platform.clock.monotonic();
       if (await slicerOf(platform.clock).run("backup", job.advance(hashRowsPerStep))) return job.result;
       await pause(member, platform.clock.monotonic() - startedMs);

@@ -3,13 +3,17 @@ import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { afterEach, expect, test } from "vitest";
 import type { BackupTool } from "../../src/backup/backup-tool.ts";
+import { MemoryLimitError } from "../../src/backup/child-memory.ts";
 import { ContinuousBackup } from "../../src/backup/continuous/continuous-backup.ts";
 import { DirectoryStore } from "../../src/backup/store/directory-store.ts";
+import { takeBackup } from "../../src/backup/take-backup.ts";
+import { messageOf } from "../../src/base/errors.ts";
 import { drill } from "../../src/offline/restore/drill.ts";
 import { VirtualDisk, VirtualDrive } from "../../src/platform/virtual/index.ts";
 import type { Member } from "../../src/server/contract/member.ts";
+import { CompactionRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { memberOf } from "../support/lost-volumes.ts";
-import { put } from "../support/member.ts";
+import { propose, put } from "../support/member.ts";
 import { VirtualFleet } from "../support/virtual-fleet.ts";
 
 const retention = { count: 0, ageMs: 0 };
@@ -60,4 +64,58 @@ test("a base leaves the changes enough of the repository's bandwidth", async () 
   backup.abandon();
   expect(backup.window).toBeDefined();
   expect(lagMsMax).toBeLessThan(2_500);
+});
+
+/** A backup without a child process, while 125 kB/s are written and compacted. 55 seconds of them exceed the quota. */
+async function backUpUnderWrites(slowDown: (disk: VirtualDisk) => void) {
+  const member = await start(2_000_000, ["--quota-backend-bytes=9000000"]);
+  const { disk } = fleet.machine("m1").platform!;
+  const failures: unknown[] = [];
+  member.lifecycle.every(800, () => void write(member, 0).catch((error: unknown) => failures.push(error)));
+  member.lifecycle.every(2_000, () => {
+    const request = { revision: BigInt(member.store.currentRevision - 1), physical: false };
+    propose(member, "compaction", CompactionRequest.encode(request).finish()).catch(() => undefined);
+  });
+  slowDown(disk);
+  const tool = {
+    ...toolOf(member),
+    requireMemory() {
+      throw new MemoryLimitError("no child fits");
+    },
+  };
+  const { signal } = new AbortController();
+  const outcome = takeBackup({ member, tool, signal, directory: "/backups", recipients: [], retention }).then(
+    () => "saved",
+    messageOf,
+  );
+  await fleet.advance(70_000);
+  disk.readDelay = undefined;
+  disk.resumeSyncs();
+  await fleet.advance(100_000);
+  return { outcome: await fleet.run(outcome), member, failures };
+}
+
+/** The reads of the backup hang from the `count`th on. */
+function hangAtRead(count: number): (disk: VirtualDisk) => void {
+  let reads = 0;
+  return (disk) => (disk.readDelay = (path) => (path.startsWith("/backups") && ++reads >= count ? 90_000 : 0.02));
+}
+
+test.each([
+  ["writes", (disk: VirtualDisk) => disk.stallSyncsBelow("/backups")],
+  ["reads back", hangAtRead(1)],
+  ["hashes", hangAtRead(12)],
+])("a backup whose volume hangs while it %s the copy lets compactions free space", async (_, hang) => {
+  const { outcome, member, failures } = await backUpUnderWrites(hang);
+  expect(outcome).toContain("the volume of the backup does not respond");
+  expect(member.backend.size).toBeLessThan(9_000_000);
+  expect(failures).toEqual([]);
+  expect(member.backend.openReaders).toBe(0);
+});
+
+test("a backup that is slow but progresses is completed", async () => {
+  const { outcome } = await backUpUnderWrites(
+    (disk) => (disk.readDelay = (path) => (path.startsWith("/backups") ? 5_000 : 0.02)),
+  );
+  expect(outcome).toBe("saved");
 });
