@@ -2,7 +2,14 @@ import { expect, test } from "vitest";
 import type { LoadHistory, OperationRecord } from "../history/load-history.ts";
 import { checkProgress } from "./progress.ts";
 
-const join: OperationRecord = { kind: "join", member: "m4", startMs: 1_000, endMs: 20_000, errors: [] };
+const join: OperationRecord = {
+  kind: "join",
+  member: "m4",
+  startMs: 1_000,
+  endMs: 20_000,
+  hasTransfer: false,
+  errors: [],
+};
 const compaction: OperationRecord = { ...join, kind: "compaction" };
 const valid: LoadHistory = {
   endMs: 30_000,
@@ -32,11 +39,12 @@ test("an operation may start over once", () => {
   ]);
 });
 
-test("only a join or restart of its receiver explains a snapshot, and only one", () => {
+test("only a join or restart of its receiver explains a snapshot, and only one for each leader", () => {
   const again = (atMs: number) => ({ snapshots: [...valid.snapshots, { receiver: "m4", atMs }] });
   const restart: OperationRecord = { ...join, kind: "restart", startMs: 21_000, endMs: 29_000 };
   const second = ["m4 is sent 2 snapshots, 1 more than it should need"];
   expect(messagesOf(again(3_000))).toEqual(second);
+  expect(messagesOf({ ...again(3_000), operations: [{ ...join, hasTransfer: true }] })).toEqual([]);
   expect(messagesOf(again(25_000))).toEqual(second);
   expect(messagesOf({ ...again(3_000), operations: [join, restart] })).toEqual(second);
   expect(messagesOf({ ...again(25_000), operations: [join, restart] })).toEqual([]);

@@ -2,7 +2,7 @@
  * Checks the guarantee for a steady load that each disk and link can carry with a margin:
  *
  * - Every operation finishes before the load stops, and is started over at most once.
- * - A member receives at most one Raft snapshot for each join or restart, and none otherwise.
+ * - A member receives at most one Raft snapshot from each leader during its join or restart, and none otherwise.
  * - A client's put succeeds within a bounded time, unless its member is joining or restarting.
  * - The cluster sustains the load, so no operation finishes only because the writes have stopped.
  */
@@ -34,15 +34,21 @@ function checkSnapshots({ operations, snapshots }: LoadHistory): Violation[] {
   return [...new Set(snapshots.map(({ receiver }) => receiver))].flatMap((member) => {
     const times = snapshots.filter(({ receiver }) => receiver === member).map(({ atMs }) => atMs);
     const catchUps = catchUpsOf(operations, member);
-    const excess =
-      times.length -
-      catchUps.filter((each) => times.some((atMs) => atMs >= each.startMs && atMs <= (each.endMs ?? Infinity))).length;
+    const excess = catchUps.reduce((left, each) => left - explainedCount(each, times), times.length);
     if (excess === 0) return [];
     const details = [
       `at [${times.map((atMs) => atMs.toFixed(0)).join("], [")}], for ${catchUps.length} joins and restarts`,
     ];
     return [violation(`${member} is sent ${times.length} snapshots, ${excess} more than it should need`, details)];
   });
+}
+
+/** A new leader does not have the entries that its predecessor kept for the receiver. */
+function explainedCount(
+  { startMs, endMs = Infinity, hasTransfer }: OperationRecord,
+  timesMs: readonly number[],
+): number {
+  return Math.min(timesMs.filter((atMs) => atMs >= startMs && atMs <= endMs).length, hasTransfer ? 2 : 1);
 }
 
 function checkWaits({ operations, waits }: LoadHistory): Violation[] {

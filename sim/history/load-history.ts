@@ -7,6 +7,8 @@ export interface OperationRecord {
   readonly startMs: number;
   /** Undefined if it has not finished. */
   endMs: number | undefined;
+  /** Whether the operator transfers the leadership meanwhile. */
+  readonly hasTransfer: boolean;
   /** The errors after which the operator started it over. */
   readonly errors: string[];
 }

@@ -154,13 +154,17 @@ function drawLoad(random: SeededRandom, options: LoadOptions, members: number): 
         ? { diskBytesPerMs: margin * (writeAmplification * bytesPerMs + backgroundBytesPerMs) }
         : { syncMs: pick(random, [300, 600]) };
   const size = chosen[0] === "join" ? members + 1 : members;
+  const transfers = new SeededRandom(options.seed ^ 0x7a5f);
   const operationOf = (kind: LoadOperationKind, at: number): LoadOperation[] => {
     const machine = kind === "join" ? members : at === 0 || random.below(3) > 0 ? slow : random.below(size);
     if (kind === "snapshot") return [{ kind, machine, linkBytesPerMs: margin * bytesPerMs }];
-    if (kind !== "restart") return [{ kind, machine }];
+    if (kind !== "restart" && kind !== "join") return [{ kind, machine }];
+    const transferAfterMs = transfers.below(3) === 0 ? transfers.below(20_000) : undefined;
+    if (kind === "join") return [{ kind, machine, transferAfterMs }];
     const how = pick(random, ["stop", "kill", "powerFail"] as const);
     // Otherwise the cluster has no quorum meanwhile.
-    return size < 3 ? [] : [{ kind, machine, how, forMs: pick(random, [2_000, Math.ceil((3 * MiB) / bytesPerMs)]) }];
+    if (size < 3) return [];
+    return [{ kind, machine, transferAfterMs, how, forMs: pick(random, [2_000, Math.ceil((3 * MiB) / bytesPerMs)]) }];
   };
   return {
     keys: Math.ceil(pick(random, [MiB, 6 * MiB]) / valueBytes),

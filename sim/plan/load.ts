@@ -12,7 +12,11 @@ export interface Bottleneck {
   readonly syncMs?: number | undefined;
 }
 
-export type LoadOperation = { readonly machine: Position } & (
+export type LoadOperation = {
+  readonly machine: Position;
+  /** For a join or restart: the leadership moves to a third member this long after the machine has booted. */
+  readonly transferAfterMs?: number | undefined;
+} & (
   | { readonly kind: "join" }
   /** It is down for `forMs`, and must then catch up. */
   | { readonly kind: "restart"; readonly how: "stop" | "kill" | "powerFail"; readonly forMs: number }

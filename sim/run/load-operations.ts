@@ -44,7 +44,7 @@ export class LoadOperations {
     const machine = machines[operation.machine % machines.length];
     switch (operation.kind) {
       case "join":
-        return this.#join();
+        return this.#join(operation);
       case "restart":
         return this.#restart(machine, operation);
       case "snapshot":
@@ -62,27 +62,37 @@ export class LoadOperations {
     }
   }
 
-  async #join(): Promise<void> {
+  async #join({ transferAfterMs }: LoadOperation): Promise<void> {
     const { operator, bottlenecks } = this.#parts;
     const machine = await operator.addLearner();
     bottlenecks.apply();
-    await this.#catchUp(machine);
+    await this.#catchUp(machine, transferAfterMs);
     await operator.promote(machine);
   }
 
-  async #restart(machine: Machine, { how, forMs }: LoadOperation & { kind: "restart" }): Promise<void> {
+  async #restart(
+    machine: Machine,
+    { how, forMs, transferAfterMs }: LoadOperation & { kind: "restart" },
+  ): Promise<void> {
     const { world, bottlenecks } = this.#parts;
     await machine[how]();
     await world.sleep(forMs);
     void machine.boot();
     bottlenecks.apply();
-    await this.#catchUp(machine);
+    await this.#catchUp(machine, transferAfterMs);
   }
 
   /** Includes the verification of a snapshot that the member has installed. */
-  async #catchUp(machine: Machine): Promise<void> {
-    const { world, leader } = this.#parts;
+  async #catchUp(machine: Machine, transferAfterMs = Infinity): Promise<void> {
+    const { world, operator, leader } = this.#parts;
+    let transferAtMs = world.nowMs + transferAfterMs;
     await this.#until(async () => {
+      if (world.nowMs >= transferAtMs) {
+        transferAtMs = Infinity;
+        const successor = operator.machines.find((each) => each !== machine && each !== leader());
+        // A transfer to a member that lags may time out.
+        if (successor !== undefined) await operator.moveLeader(successor).catch(() => undefined);
+      }
       if (!machine.isServing) return false;
       const index = leader().member?.raft.commitIndex ?? Infinity;
       await world.sleep(lagMsMax);

@@ -116,13 +116,16 @@ export class LoadPhase {
     await writer.fill();
   }
 
-  /** A bottleneck has at least the load's rate to spare. The limit is twice what the operation's data takes at that rate. */
+  /**
+   * A bottleneck has at least the load's rate to spare. The limit is twice what the operation's data takes at that rate, and allows for
+   * the work that a leadership transfer wastes.
+   */
   #limitMs(operation: LoadOperation): number {
     if (operation.kind === "lockCleanUp") return overheadMs;
     const { load, operator } = this.#parts;
     const databaseBytes = Math.max(...operator.machines.map(({ member }) => member?.backend.size ?? 0));
     const downMs = operation.kind === "restart" ? operation.forMs : 0;
-    return overheadMs + downMs + 2 * (downMs + databaseBytes / load.bytesPerMs);
+    return overheadMs + (operation.transferAfterMs ?? 0) * 3 + downMs + 2 * (downMs + databaseBytes / load.bytesPerMs);
   }
 
   async #perform(operation: LoadOperation): Promise<void> {
@@ -130,7 +133,8 @@ export class LoadPhase {
     const { kind } = operation;
     const { machines } = operator;
     const member = kind === "join" ? world.nextMachineName : machines[operation.machine % machines.length].name;
-    const record: OperationRecord = { kind, member, startMs: world.nowMs, endMs: undefined, errors: [] };
+    const hasTransfer = operation.transferAfterMs !== undefined;
+    const record: OperationRecord = { kind, member, startMs: world.nowMs, endMs: undefined, hasTransfer, errors: [] };
     this.#records.push(record);
     this.#logEvent(`a ${kind} at ${member} begins`);
     while (!this.#isOver) {
