@@ -31,6 +31,9 @@ const operationsPerMinute = 10;
 const writeAmplification = 3.5;
 /** What database commits write for the other clients. */
 const backgroundBytesPerMs = 400;
+/** The write buffer holds the running commit and the next one, of two fsyncs each. A smaller one limits the rate, whatever the bandwidth. */
+const fsyncsPerBuffer = 4;
+const bufferMargin = 3;
 const profiles: readonly LoadProfile[] = [
   ...Array<LoadProfile>(4).fill("link"),
   ...Array<LoadProfile>(3).fill("disk"),
@@ -70,6 +73,8 @@ export function drawLoadPlan(options: LoadOptions): Plan {
       : drawLoad(random, { ...options, profile }, members);
   const hasBackup = load.operations.some(({ kind }) => kind === "backup" || kind === "verification");
   const appliesAhead = options.applyAhead ?? (profile !== "lag" && random.below(3) < (isSaturated ? 2 : 1));
+  // Only a leader keeps entries for a follower that lags. Its successor has the catch-up entries, as in etcd.
+  const needsCatchUpEntries = profile === "fsync" && load.operations.some(({ kind }) => kind === "restart");
   return {
     seed,
     members,
@@ -83,12 +88,12 @@ export function drawLoadPlan(options: LoadOptions): Plan {
     fillers: [],
     hasBackup,
     applyAhead: [appliesAhead],
-    memory: profile === "lag" ? undefined : drawMemory(random, isSaturated),
+    memory: profile === "lag" ? undefined : drawMemory(random, load, isSaturated),
     // A cut takes several fsyncs.
     segmentSize: load.bottlenecks[0].syncMs !== undefined ? 64 * MiB : pick(random, [256 * KiB, MiB]),
     flags: [
       `--snapshot-count=${pick(random, [50, 100_000])}`,
-      `--snapshot-catchup-entries=${pick(random, [20, 5_000])}`,
+      `--snapshot-catchup-entries=${pick(random, [needsCatchUpEntries ? 5_000 : 20, 5_000])}`,
       `--compaction-batch-limit=${pick(random, [10, 1_000])}`,
       `--max-wals=${pick(random, [1, 5])}`,
       `--corrupt-check-time=${2 * corruptCheckMs}ms`,
@@ -101,11 +106,12 @@ export function drawLoadPlan(options: LoadOptions): Plan {
  * The Raft log has at least twice the size of one message, as in production, or followers would drop appends. Apart from that, a few
  * seconds of the load exceed each budget.
  */
-function drawMemory(random: SeededRandom, isSaturated: boolean): Plan["memory"] {
+function drawMemory(random: SeededRandom, load: Load, isSaturated: boolean): Plan["memory"] {
   const raftLogBytes = isSaturated ? 8 * MiB : 2 * MiB;
+  const bufferBytesMin = bufferMargin * fsyncsPerBuffer * (load.bottlenecks[0].syncMs ?? 0) * load.bytesPerMs;
   return {
     raftLogBytes,
-    writeBufferBytes: isSaturated ? raftLogBytes : pick(random, [MiB, 2 * MiB]),
+    writeBufferBytes: isSaturated ? raftLogBytes : Math.max(bufferBytesMin, pick(random, [MiB, 2 * MiB])),
     walReplayBytes: pick(random, [MiB, 4 * MiB]),
     pageCacheBytes: pick(random, [128 * KiB, 2 * MiB]),
   };
