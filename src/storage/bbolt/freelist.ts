@@ -16,11 +16,9 @@ import { FreePages } from "./free-pages.ts";
 
 interface Pending {
   readonly txid: number;
-  ids: number[];
+  readonly ids: number[];
   /** Transaction that wrote the page, 0 when that was before the oldest reader. Parallel to `ids`. */
-  writtenBy: number[];
-  /** Value of `#closings` when this entry was last checked without releasing anything. */
-  examined: number;
+  readonly writtenBy: number[];
 }
 
 export class Freelist {
@@ -32,11 +30,12 @@ export class Freelist {
   #limit = 0;
   #freeCount = 0;
   #pendingCount = 0;
+  /** The pages that were freed since the last {@link releasePending}. */
   #pending: Pending[] = [];
+  /** The other pending pages, by the transaction of a reader that can see them. They are examined again only after it has closed. */
+  readonly #heldByReader = new Map<number, Pending[]>();
   /** Transactions of the open readers; a small, unsorted multiset. */
   readonly #readers: number[] = [];
-  /** Number of readers closed so far. Pending entries need to be rechecked only when it changes. */
-  #closings = 0;
   /** The transaction that wrote a page, for pages written while a reader was open. */
   readonly #writtenBy = new Map<number, number>();
 
@@ -76,18 +75,18 @@ export class Freelist {
     assert(index >= 0, "freelist: this reader is not open");
     this.#readers[index] = this.#readers[this.#readers.length - 1];
     this.#readers.pop();
-    this.#closings++;
     if (this.#readers.length === 0) this.#writtenBy.clear();
   }
 
   /** Makes pending pages that no reader can see allocatable. Call only between write transactions. */
   releasePending(): void {
-    const stillPending: Pending[] = [];
-    for (const entry of this.#pending) {
-      if (entry.examined !== this.#closings || this.#readers.length === 0) this.#releaseUnseen(entry);
-      if (entry.ids.length > 0) stillPending.push(entry);
+    for (const [reader, entries] of this.#heldByReader) {
+      if (this.#readers.includes(reader)) continue;
+      this.#heldByReader.delete(reader);
+      for (const entry of entries) this.#releaseUnseen(entry);
     }
-    this.#pending = stillPending;
+    for (const entry of this.#pending) this.#releaseUnseen(entry);
+    this.#pending = [];
   }
 
   /** Lowest run of `count` free pages, or 0 when there is none before page `end`. */
@@ -126,16 +125,10 @@ export class Freelist {
     this.grow(id + count);
     const writtenBy = this.#writtenBy.get(id) ?? 0;
     this.#writtenBy.delete(id);
-    let entry = this.#pending.at(-1);
-    if (entry === undefined || entry.txid !== txid) {
-      entry = { txid, ids: [], writtenBy: [], examined: -1 };
-      this.#pending.push(entry);
-    }
     for (let page = id; page < id + count; page++) {
       if (hasBit(this.#released, page)) return false;
       setBit(this.#released, page);
-      entry.ids.push(page);
-      entry.writtenBy.push(writtenBy);
+      addPending(this.#pending, txid, page, writtenBy);
     }
     this.#pendingCount += count;
     return true;
@@ -229,30 +222,35 @@ export class Freelist {
     this.#released = released;
   }
 
-  #releaseUnseen(entry: Pending): void {
-    const ids: number[] = [];
-    const writtenBy: number[] = [];
-    for (let index = 0; index < entry.ids.length; index++) {
-      const id = entry.ids[index];
-      const from = entry.writtenBy[index];
-      if (this.#readers.some((reader) => reader >= from && reader < entry.txid)) {
-        ids.push(id);
-        writtenBy.push(from);
-        continue;
+  /** Frees each page, or leaves it to the oldest reader that can see it, which usually closes last. */
+  #releaseUnseen({ txid, ids, writtenBy }: Pending): void {
+    for (let index = 0; index < ids.length; index++) {
+      const from = writtenBy[index];
+      let oldest = txid;
+      for (const reader of this.#readers) if (reader >= from && reader < oldest) oldest = reader;
+      if (oldest < txid) {
+        const entries = this.#heldByReader.get(oldest) ?? [];
+        this.#heldByReader.set(oldest, entries);
+        addPending(entries, txid, ids[index], from);
+      } else {
+        this.#free.add(ids[index]);
+        this.#freeCount++;
+        this.#pendingCount--;
       }
-      this.#free.add(id);
-      this.#freeCount++;
-      this.#pendingCount--;
     }
-    entry.ids = ids;
-    entry.writtenBy = writtenBy;
-    entry.examined = this.#closings;
   }
 
   #lowestRun(count: number): number {
     assert(count > 0, "freelist: an empty run");
     return this.#free.lowestRun(count) ?? 0;
   }
+}
+
+function addPending(entries: Pending[], txid: number, id: number, writtenBy: number): void {
+  if (entries.at(-1)?.txid !== txid) entries.push({ txid, ids: [], writtenBy: [] });
+  const entry = entries[entries.length - 1];
+  entry.ids.push(id);
+  entry.writtenBy.push(writtenBy);
 }
 
 function bitCount(word: number): number {
