@@ -85,7 +85,7 @@ export async function openBase(
   // The snapshot is intact. Either its record is not, or another snapshot has taken its place.
   const { index, revision } = replay.point;
   const isExpected = revision === base.revision && (timeline === undefined || index === base.index);
-  if (isExpected && (record === undefined || replay.hash().hash === record.hash)) {
+  if (isExpected && (record === undefined || (await replay.hash()).hash === record.hash)) {
     const problem = `${repository.store.url}/${recordNames(base.key)[0]} is ${record === undefined ? "unreadable, missing or " : ""}corrupt`;
     return { replay, record, recordProblem: isCopy && record !== undefined ? undefined : problem };
   }

@@ -1,8 +1,13 @@
-/** Applies a timeline's entries to a downloaded base, and compares the result with what the uploader recorded. */
+/**
+ * Applies a timeline's entries to a downloaded base, and compares the result with what the uploader recorded. Scans run in
+ * slices, because a member that restores with auto-join must respond to its liveness probe. Only verification compares the
+ * recorded hashes, and it has its own process.
+ */
 import type { Point } from "../../backup/repository/repository.ts";
 import { assert } from "../../base/assert.ts";
 import type { KeyValueHash } from "../../mvcc/hash.ts";
 import type { Platform } from "../../platform/platform.ts";
+import { type Slicer, slicerOf } from "../../platform/slicer.ts";
 import { OfflineApplier } from "../../server/apply/offline-applier.ts";
 import { Backend } from "../../storage/backend/backend.ts";
 import { buckets } from "../../storage/backend/bucket.ts";
@@ -34,6 +39,7 @@ export class MismatchError extends Error {
 export class Replay {
   /** The recorded hashes that were compared and found equal. */
   readonly checkedHashes: KeyValueHash[] = [];
+  readonly #slicer: Slicer;
   readonly #backend: Backend;
   readonly #applier: OfflineApplier;
   readonly #options: ReplayOptions;
@@ -42,10 +48,17 @@ export class Replay {
   #uncommitted = 0;
   #recorded: { readonly hash: KeyValueHash; readonly source: string } | undefined;
 
-  private constructor(platform: Platform, backend: Backend, timeMs: number, options: ReplayOptions) {
+  private constructor(
+    platform: Platform,
+    backend: Backend,
+    applier: OfflineApplier,
+    timeMs: number,
+    options: ReplayOptions,
+  ) {
+    this.#slicer = slicerOf(platform.clock);
     this.#backend = backend;
     this.#baseCompactRevision = readScheduledCompact(backend);
-    this.#applier = new OfflineApplier(platform, backend);
+    this.#applier = applier;
     this.#applier.beforeCompaction = () => this.checkRecordedHash();
     this.#timeMs = timeMs;
     this.#options = options;
@@ -55,7 +68,7 @@ export class Replay {
   static async open(platform: Platform, path: string, timeMs: number, options: ReplayOptions): Promise<Replay> {
     const backend = await Backend.open(platform.disk, platform.clock, platform.log, path, backendOptions);
     try {
-      return new Replay(platform, backend, timeMs, options);
+      return new Replay(platform, backend, await OfflineApplier.open(platform, backend), timeMs, options);
     } catch (error) {
       await backend.close();
       throw error;
@@ -99,8 +112,8 @@ export class Replay {
   }
 
   /** HashKV at the current revision. */
-  hash(): KeyValueHash {
-    return this.#hashAt(0);
+  hash(): Promise<KeyValueHash> {
+    return this.#slicer.run("hash", this.#applier.store.hashKv(0).run(this.#slicer.meter));
   }
 
   /**
@@ -152,6 +165,10 @@ export class Replay {
     this.#uncommitted = 0;
     await this.#backend.commit();
     if (this.#options.keepHistory === true) return;
-    while (store.pendingCompactions > 0) if (store.stepCompaction(rowsPerStep) !== "more") await this.#backend.commit();
+    const pace = this.#slicer.pace("compaction");
+    while (store.pendingCompactions > 0) {
+      if (store.stepCompaction(rowsPerStep) !== "more") await this.#backend.commit();
+      await pace.nextSlice();
+    }
   }
 }

@@ -103,7 +103,7 @@ export async function verifySnapshot(
   try {
     const { replay, record } = await openBase(platform, repository, base, { timeline: undefined, path });
     try {
-      return compareWithBase(repository, replay, base, record);
+      return await compareWithBase(repository, replay, base, record);
     } finally {
       await replay.close();
     }
@@ -133,13 +133,13 @@ async function verifyWindow(
         `${repository.store.url}/${first.key} holds index ${replay.point.index}, which differs from its name`,
       );
     if (record !== undefined && recordProblem !== undefined) throw new Error(recordProblem);
-    const hashes = [compareWithBase(repository, replay, first, record)];
+    const hashes = [await compareWithBase(repository, replay, first, record)];
     const checkBase = async (base: Base): Promise<void> => {
       const facts = await readRecord(repository, timeline, base);
       // Its record is lost or still being uploaded. The replay makes this base redundant.
       if (facts === undefined) return;
       if (!(await isBaseIntact(store, base.key, facts))) throw differsFromRecord(`${store.url}/${base.key}`);
-      hashes.push(compareWithBase(repository, replay, base, facts));
+      hashes.push(await compareWithBase(repository, replay, base, facts));
       confirmed = base;
     };
     let segments = 0;
@@ -166,13 +166,13 @@ async function verifyWindow(
   }
 }
 
-function compareWithBase(
+async function compareWithBase(
   { store }: Repository,
   replay: Replay,
   base: Base,
   facts: BackupMetadata | undefined,
-): KeyValueHash {
-  const actual = replay.hash();
+): Promise<KeyValueHash> {
+  const actual = await replay.hash();
   if (facts === undefined) return actual;
   if (actual.hash === facts.hash && actual.revision === facts.revision) return actual;
   throw new MismatchError(

@@ -6,11 +6,12 @@ import { runToCompletion } from "../../base/steps.ts";
 import { Membership } from "../../membership/membership.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { Platform } from "../../platform/platform.ts";
+import { slicerOf } from "../../platform/slicer.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import { decodeConfChange } from "../../wire/raft/conf-change-codec.ts";
 import { type Entry, EntryType } from "../../wire/raft/types.ts";
-import { memberConfig } from "../contract/config.ts";
+import { type MemberConfig, memberConfig } from "../contract/config.ts";
 import { Applier } from "./applier.ts";
 import { type Appliers, applyRequest } from "./apply-request.ts";
 import { decodeEntryRequest } from "./entry-request.ts";
@@ -23,11 +24,15 @@ export class OfflineApplier {
   readonly #appliers: Appliers;
 
   /** Until {@link close}, each commit of `backend` writes the consistent index. */
-  constructor(platform: Platform, backend: Backend) {
+  static async open(platform: Platform, backend: Backend): Promise<OfflineApplier> {
     const config = memberConfig({ authToken: "" });
     const membership = Membership.open(backend, Infinity);
-    const state = runToCompletion(openState(config, platform, { backend, membership }));
-    const { log, clock } = platform;
+    const loading = openState(config, platform, { backend, membership });
+    return new OfflineApplier(platform, config, await slicerOf(platform.clock).run("state loading", loading));
+  }
+
+  private constructor({ log, clock }: Platform, config: MemberConfig, state: MemberState) {
+    const { membership } = state;
     membership.onVersionChange = () => (state.lessor.persistCheckpoints = persistsCheckpoints(config, membership));
     this.#state = state;
     this.#appliers = {

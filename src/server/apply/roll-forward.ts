@@ -13,7 +13,7 @@ import { OfflineApplier } from "./offline-applier.ts";
  * @throws {StartError} when the data belongs to a newer version than this program's.
  */
 export async function rollForward(platform: Platform, backend: Backend, entries: readonly Entry[]): Promise<number> {
-  const applier = new OfflineApplier(platform, backend);
+  const applier = await OfflineApplier.open(platform, backend);
   try {
     for (const entry of entries) applier.apply(entry);
     return applier.store.currentRevision;
