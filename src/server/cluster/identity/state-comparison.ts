@@ -89,8 +89,10 @@ export class StateComparison {
     const revision = remote.currentRevision;
     if (revision < before) return `the peer is up to date at revision ${revision}, but this member has ${before}`;
     await base.consensus.confirmRead();
-    if (store.currentRevision >= revision) return this.#compareHash(remote, revision);
-    return `this member is up to date at revision ${store.currentRevision}, but the peer has ${revision}`;
+    if (store.currentRevision < revision)
+      return `this member is up to date at revision ${store.currentRevision}, but the peer has ${revision}`;
+    if (store.compactRevision > remote.compactRevision) return this.#confirmConcurrently(peer);
+    return this.#compareHash(remote, revision);
   }
 
   /** Compares HashKV at the lower of the two revisions. Needs no quorum. */
@@ -102,6 +104,24 @@ export class StateComparison {
     // For the revision of a compaction, the peer returns a cached hash that follows other rules.
     if (remote?.compactRevision !== present.compactRevision) throw new Error("the peer has compacted");
     return this.#compareHash(remote, revision);
+  }
+
+  /**
+   * For a peer whose scan spanned a compaction, as every scan may. The current revision includes the one that it hashed. A
+   * different hash proves nothing: the peer may have compacted at this revision, and returned that compaction's cached hash.
+   */
+  async #confirmConcurrently(peer: ComparedPeer): Promise<undefined> {
+    const { base, state } = this.#parts;
+    const [remote, local] = await Promise.all([
+      this.#remoteHash(peer, state.store.currentRevision),
+      hashKv({ store: state.store, clock: base.platform.clock }, PRESENT),
+    ]);
+    if (remote === undefined) return;
+    if (local.compactRevision !== remote.compactRevision) throw new Error("the compact revisions differ");
+    if (local.hash !== remote.hash)
+      throw new Error(
+        `HashKV at revision ${local.revision} is ${remote.hash} on the peer and ${local.hash} on this member`,
+      );
   }
 
   async #compareHash(remote: RevisionHash, revision: number): Promise<Difference> {
