@@ -12,9 +12,6 @@ export interface StoredRow extends RowAddress {
   readonly value: Uint8Array | undefined;
 }
 
-/** A source that is not a whole database. @returns the rows that it holds with exactly this value. */
-export type RowWitness = (rows: readonly StoredRow[]) => ReadonlySet<StoredRow>;
-
 /** The copies that one copy differs from, and in which rows. */
 type Disputes = Map<DatabaseCopy, readonly RowAddress[]>;
 
@@ -42,8 +39,13 @@ export class CopyVote {
     this.#disputes.set(copy, disputes);
   }
 
-  /** True also for an undisputed copy. @param witness - has one more vote. */
-  isConfirmed(copy: DatabaseCopy, witness?: RowWitness): boolean {
+  /** True also for an undisputed copy. */
+  isConfirmed(copy: DatabaseCopy): boolean {
+    return this.tiedRows(copy)?.length === 0;
+  }
+
+  /** The rows for which `copy` needs one more vote. Undefined if it is outvoted on a row. */
+  tiedRows(copy: DatabaseCopy): StoredRow[] | undefined {
     const opposition = new Map<string, { readonly row: StoredRow; readonly against: readonly DatabaseCopy[] }>();
     for (const [other, rows] of this.#disputes.get(copy) ?? []) {
       for (const { bucket, key } of rows) {
@@ -56,9 +58,8 @@ export class CopyVote {
       row,
       verdict: rowVerdict({ agreeing: this.#support(copy, row), differing: this.#votes(against) }),
     }));
-    if (verdicts.some(({ verdict }) => verdict === "outvoted")) return false;
-    const tied = verdicts.filter(({ verdict }) => verdict === "tied").map(({ row }) => row);
-    return tied.length === 0 || witness?.(tied).size === tied.length;
+    if (verdicts.some(({ verdict }) => verdict === "outvoted")) return undefined;
+    return verdicts.filter(({ verdict }) => verdict === "tied").map(({ row }) => row);
   }
 
   differ(a: DatabaseCopy, b: DatabaseCopy): boolean {

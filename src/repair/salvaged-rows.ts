@@ -6,25 +6,26 @@ import type { Disk } from "../platform/disk.ts";
 import { buckets } from "../storage/backend/bucket.ts";
 import type { StoredRow } from "./copy-vote.ts";
 
-const chunkBytes = 4 << 20;
+const chunkBytes = 1 << 20;
 
-/** @returns those of `rows` that the file contains. */
-export function findSalvagedRows(disk: Disk, path: string, rows: readonly StoredRow[]): ReadonlySet<StoredRow> {
-  const found = new Set<StoredRow>();
-  const patterns = rows.flatMap((row) =>
-    row.bucket === buckets.key && row.value !== undefined ? [{ row, bytes: Buffer.concat([row.key, row.value]) }] : [],
+/** Whether the file contains every row with exactly its value. */
+export async function containsRows(disk: Disk, path: string, rows: readonly StoredRow[]): Promise<boolean> {
+  if (rows.length === 0) return true;
+  let missing = rows.flatMap(({ bucket, key, value }) =>
+    bucket === buckets.key && value !== undefined ? [Buffer.concat([key, value])] : [],
   );
-  if (patterns.length === 0 || !disk.exists(path)) return found;
-  // Chunks overlap by the longest pattern.
-  const buffer = Buffer.alloc(chunkBytes + Math.max(...patterns.map(({ bytes }) => bytes.length)));
+  if (missing.length < rows.length || !disk.exists(path)) return false;
+  // Chunks overlap by the longest row.
+  const buffer = Buffer.alloc(chunkBytes + Math.max(...missing.map(({ length }) => length)));
   const file = disk.open(path, "read");
   try {
-    for (let position = 0; position < file.size() && found.size < patterns.length; position += chunkBytes) {
-      const chunk = buffer.subarray(0, file.readSync(buffer, position));
-      for (const { row, bytes } of patterns) if (!found.has(row) && chunk.includes(bytes)) found.add(row);
+    const size = file.size();
+    for (let position = 0; position < size && missing.length > 0; position += chunkBytes) {
+      const chunk = buffer.subarray(0, await file.read(buffer, position));
+      missing = missing.filter((bytes) => !chunk.includes(bytes));
     }
   } finally {
     file.close();
   }
-  return found;
+  return missing.length === 0;
 }

@@ -17,9 +17,9 @@ import { BoltDb } from "../storage/bbolt/db.ts";
 import { tryReadWal } from "../storage/wal/wal-reader.ts";
 import { salvageWal } from "../storage/wal/salvage.ts";
 import { type ClusterAccess, type MemberReport, withClient } from "./cluster-health.ts";
-import { CopyVote, type RowWitness } from "./copy-vote.ts";
+import { CopyVote } from "./copy-vote.ts";
 import { DatabaseCopy } from "./database-diff.ts";
-import { findSalvagedRows } from "./salvaged-rows.ts";
+import { containsRows } from "./salvaged-rows.ts";
 import { DisagreementError } from "./source-check.ts";
 import { replayWal } from "./wal-replay.ts";
 
@@ -108,10 +108,8 @@ export class VerifiedDownload {
     const failures = this.#failures.join("; ") || "no further peer with verified data is reachable";
     if (this.#downloads.length === 0) throw new Error(`no database could be downloaded: ${failures}`);
     const isIndependent = !new MemberFiles(disk, memberDir).has(markers.unverified);
-    const witness: RowWitness = (rows) =>
-      findSalvagedRows(disk, join(memberDir, "snap", "db"), isIndependent ? rows : []);
     const hasSecond = this.#downloads.length > 1;
-    const bySalvage = hasSecond ? this.#confirmed(witness) : undefined;
+    const bySalvage = hasSecond && isIndependent ? await this.#confirmedBySalvage() : undefined;
     if (bySalvage !== undefined) return bySalvage;
     const replayed = await this.#replay();
     const confirmed = this.#confirmed();
@@ -120,9 +118,24 @@ export class VerifiedDownload {
     throw new Error(`no independent source confirms the database of ${confirmed.source.name}: ${failures}`);
   }
 
+  #confirmed(): Download | undefined {
+    return this.#preferred(this.#downloads.filter(({ copy }) => this.#vote.isConfirmed(copy)));
+  }
+
+  /** The member's corrupt database has one more vote for each row that it contains. */
+  async #confirmedBySalvage(): Promise<Download | undefined> {
+    const { platform, memberDir } = this.#parts;
+    const path = join(memberDir, "snap", "db");
+    const confirmed: Download[] = [];
+    for (const download of this.#downloads) {
+      const tied = this.#vote.tiedRows(download.copy);
+      if (tied !== undefined && (await containsRows(platform.disk, path, tied))) confirmed.push(download);
+    }
+    return this.#preferred(confirmed);
+  }
+
   /** The earliest download is preferred, because the later ones cover all of its revisions. */
-  #confirmed(witness?: RowWitness): Download | undefined {
-    const confirmed = this.#downloads.filter(({ copy }) => this.#vote.isConfirmed(copy, witness));
+  #preferred(confirmed: readonly Download[]): Download | undefined {
     // Freed pages can hold both variants of a row.
     return confirmed.find(({ copy }) => !confirmed.some((other) => this.#vote.differ(copy, other.copy)));
   }
