@@ -8,6 +8,7 @@
  * uploader for its progress, and lists the repository only if that gives no answer.
  */
 import { formatId } from "../../membership/member.ts";
+import { databaseScanMs } from "../../peer/limits.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Segment } from "../repository/keys.ts";
 import { listSegments } from "../repository/segment-listing.ts";
@@ -25,8 +26,8 @@ import type { UploadFailures } from "./upload-failures.ts";
 export const newTimelineMs = 30_000;
 /** How often the uploader lists the segments to find another uploader that runs an earlier release. */
 const rivalCheckMs = { usual: 120_000, afterTakeover: 5_000 };
-/** A standby takes over if a timeline has had no base for this long. */
-const baselessMsMax = 600_000;
+/** A standby takes over if a timeline has had no base for this long, plus the time for a base's passes over the database. */
+const baseless = { msMin: 600_000, passes: 6 };
 /** A backlog of this size is uploaded before the interval ends, while its entries are still in memory. */
 const backlogEntriesMax = 4_000;
 const sharedTimeline = "another cluster with the same ID writes to it";
@@ -133,6 +134,7 @@ export class TimelineRole {
     const { context, lag, peers, readRepository } = this.#parts;
     const { rankMs, takeoverMs } = waitsOf(context);
     const nowMs = this.#clock.monotonic();
+    const baselessMsMax = baseless.msMin + baseless.passes * databaseScanMs(context.member.backend.size);
     const isBaseless = this.state.newest === undefined && nowMs - this.sinceMs > baselessMsMax + rankMs;
     const isNeeded = (): boolean => isBaseless || lag.backlogMs > takeoverMs;
     if (nowMs < this.#nextTakeoverMs || !isNeeded()) return;
