@@ -44,7 +44,13 @@ test.each(everyNth(2, Object.keys(cases)))("applying ahead is no worse than wait
   expect(ahead.get).toBeLessThan(20);
 });
 
+const late = (syncMs: number, forMs: number): DiskPhase => ({ ...slow(200_000, forMs), syncMs });
+const healthy = late(1, 1_000);
+const spread: Writers = { ...steady, pauseMs: 100, at: "all" };
 const gains: Record<string, SlowDiskPlan> = {
+  "a hang after one slow fsync": { ...base, phases: [healthy, late(700, 800), hang(20_000)], writers: spread },
+  "fsyncs that begin to take 600 ms": { ...base, phases: [healthy, late(600, 20_000)], writers: steady },
+  "fsyncs that begin to take 2 s": { ...base, phases: [healthy, late(2_000, 20_000)], writers: spread },
   "a hang of 25 s": { ...base, phases: [hang(25_000)], writers: steady },
   "a hang of a leader": { ...base, role: "leader", phases: [hang(10_000)], writers: steady },
   "repeated hangs": { ...base, phases: [hang(3_000), slow(200_000, 500), hang(3_000)], writers: steady },

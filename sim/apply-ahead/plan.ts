@@ -5,6 +5,8 @@ export interface DiskPhase {
   readonly forMs: number;
   /** 0 for a hang. */
   readonly bytesPerMs: number;
+  /** Replaces the plan's. */
+  readonly syncMs?: number;
 }
 
 /** Each writer waits for its response, and then pauses. */

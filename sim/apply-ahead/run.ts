@@ -46,7 +46,7 @@ export async function runSlowDiskPlan(plan: SlowDiskPlan, applyAhead: boolean): 
   const clock = new VirtualClock(cluster.scheduler);
   cluster.internet.delayMs = networkDelayMs;
   for (const { drive } of cluster.members) drive.bandwidth.bytesPerMs = healthyBytesPerMs;
-  slow.virtual.platform.disk.times.syncMs = plan.syncMs;
+  const { times } = slow.virtual.platform.disk;
 
   let isOver = false;
   const start = (send: () => Promise<unknown>): Client => new Client(clock, send, probePauseMs, () => isOver);
@@ -71,7 +71,10 @@ export async function runSlowDiskPlan(plan: SlowDiskPlan, applyAhead: boolean): 
   });
 
   if (plan.crashAtMs !== undefined) clock.setTimer(() => cluster.crash(other.virtual), plan.crashAtMs);
-  for (const phase of plan.phases) await runPhase(served, slow, phase);
+  for (const phase of plan.phases) {
+    times.syncMs = phase.syncMs ?? plan.syncMs;
+    await runPhase(served, slow, phase);
+  }
   isOver = true;
   setSpeed(slow, healthyBytesPerMs);
   const ended = Promise.all([put, get, peerPut, ...writers].map(({ done }) => done));

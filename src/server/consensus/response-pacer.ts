@@ -24,7 +24,8 @@ const RATE_MAX = 2_000;
 const RATE_MIN = 32;
 /** The share of the WAL's measured rate that is granted. The database writes the same bytes again, and the backlog must shrink. */
 const RATE_SHARE = 1 / 4;
-/** A shorter WAL write may be limited by latency, so its rate is only a lower bound for the disk's. */
+/** A WAL write shows the disk's bandwidth only if it is this large, and takes this much longer than the last small one. */
+const SLOW_WRITE_BYTES = 64 << 10;
 const SLOW_WRITE_MS = 500;
 /** The rate returns to its maximum with the first fast write this long after the last slow one. */
 const RECOVERY_MS = 30_000;
@@ -61,6 +62,7 @@ export class ResponsePacer {
   #nowMs = 0;
   #savedBytes = 0;
   #writeStartedMs = 0;
+  #latencyMs = 0;
   #slowWriteEndedMs = -Infinity;
 
   constructor(parts: ResponsePacerParts) {
@@ -116,7 +118,8 @@ export class ResponsePacer {
 
   #measure(bytes: number, tookMs: number): void {
     const rate = clamp((RATE_SHARE * bytes) / tookMs, RATE_MIN, RATE_MAX);
-    if (tookMs >= SLOW_WRITE_MS) {
+    if (bytes < SLOW_WRITE_BYTES) this.#latencyMs = tookMs;
+    if (tookMs - this.#latencyMs >= SLOW_WRITE_MS) {
       this.#rate = rate;
       this.#slowWriteEndedMs = this.#nowMs;
     } else {
