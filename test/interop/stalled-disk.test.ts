@@ -21,10 +21,11 @@ test.runIf(canRun)("while all writes of a follower hang, it serves, and is repor
     const response = await fetch(stalled.endpoint + path);
     return `${response.status} ${await response.text()}`;
   };
-  const quorate = async (...args: string[]): Promise<string> => {
-    const { code, stdout, stderr } = await runAsync(program("quorate"), [...args, `--endpoints=${leader.endpoint}`]);
+  const quorateAt = async (endpoint: string, ...args: string[]): Promise<string> => {
+    const { code, stdout, stderr } = await runAsync(program("quorate"), [...args, `--endpoints=${endpoint}`]);
     return `exit code ${code}\n${stdout}${stderr}`;
   };
+  const quorate = (...args: string[]): Promise<string> => quorateAt(leader.endpoint, ...args);
 
   stall.begin("writes", stalled.dataDir);
   await stalled.withClient((client) => put(client, "key", "value"));
@@ -44,6 +45,14 @@ test.runIf(canRun)("while all writes of a follower hang, it serves, and is repor
   expect(defrag).toMatch(/^exit code 1.*the disk has stalled.*nothing was defragmented/s);
   expect(replace).toMatch(/^exit code 1.*the disk of etcd-0 has stalled/s);
   expect(scaleIn).toMatch(/^exit code 1.*the disk of etcd-0 has stalled/s);
+  // The stalled member lists no alarms.
+  const [localPreflight, localDefrag] = await Promise.all([
+    quorateAt(stalled.endpoint, "preflight"),
+    quorateAt(stalled.endpoint, "defrag", "--cluster"),
+  ]);
+  expect(localPreflight).toMatch(/^exit code 1.*FAIL[^\n]*the disk has stalled/s);
+  expect(localPreflight).toContain(follower.endpoint);
+  expect(localDefrag).toMatch(/^exit code 1.*the disk has stalled.*nothing was defragmented/s);
   const doctor = await quorate("doctor");
   expect(doctor).toContain("The disk of etcd-0 has stalled");
   expect(doctor).toContain("Without etcd-0, one more failure loses the quorum");

@@ -68,19 +68,22 @@ export async function checkHealth(context: Context, options: HealthOptions, prin
   let unhealthy = 0;
   let endpoints = context.endpoints;
   try {
-    const get = { action: AlarmRequest_AlarmAction.GET };
-    const { alarms } = await request(client.call(methods.alarm, get, { timeoutMs }));
-    unhealthy = alarms.filter(({ alarm }) => alarm !== AlarmType.NOSPACE).length;
     if (!options.onlyGiven) {
       const { members } = await request(client.call(methods.memberList, { linearizable: true }, { timeoutMs }));
       endpoints = members.filter(({ isLearner }) => !isLearner).flatMap(({ clientURLs }) => clientURLs);
     }
+    if (options.excludeLocalhost) endpoints = endpoints.filter((endpoint) => !isLocalhost(endpoint));
+    for (const endpoint of endpoints) {
+      if (!(await isHealthy(context, endpoint, print))) unhealthy++;
+    }
+    // Last, because a member with a stalled disk lists no alarms.
+    if (unhealthy === 0) {
+      const get = { action: AlarmRequest_AlarmAction.GET };
+      const { alarms } = await request(client.call(methods.alarm, get, { timeoutMs }));
+      unhealthy = alarms.filter(({ alarm }) => alarm !== AlarmType.NOSPACE).length;
+    }
   } finally {
     client.close();
-  }
-  if (options.excludeLocalhost) endpoints = endpoints.filter((endpoint) => !isLocalhost(endpoint));
-  for (const endpoint of endpoints) {
-    if (!(await isHealthy(context, endpoint, print))) unhealthy++;
   }
   if (unhealthy > 0) throw new CommandFailure(ExitCode.Error, "the cluster is not healthy; nothing was defragmented");
 }

@@ -7,6 +7,7 @@ import { printableText } from "../../../base/printable-text.ts";
 import { formatDuration } from "../../../base/duration.ts";
 import { ClientError } from "../../../client/client-error.ts";
 import { methods } from "../../../client/methods.ts";
+import type { Client } from "../../../client/tools/client.ts";
 import { defaultBackupAgeMs } from "../../../tools/diagnosis/checks/backups.ts";
 import { lagEntriesMax } from "../../../tools/diagnosis/checks/members.ts";
 import { quotaShareMax } from "../../../tools/diagnosis/checks/space.ts";
@@ -135,12 +136,7 @@ async function checkMembership({ connect, endpoints: given, timeoutMs }: Context
   const client = await connect();
   try {
     const { members } = await client.call(methods.memberList, { linearizable: true }, { timeoutMs });
-    const { alarms } = await client.call(methods.alarm, { action: AlarmRequest_AlarmAction.GET }, { timeoutMs });
-    const found: Finding[] = alarms.map(({ memberID, alarm }) => ({
-      verdict: "FAIL",
-      text: `member ${hex(memberID)} has raised the alarm ${alarm === AlarmType.NOSPACE ? "NOSPACE" : "CORRUPT"}`,
-    }));
-    if (alarms.length === 0) found.push({ verdict: "ok", text: "no alarms" });
+    const found = await checkAlarms(client, timeoutMs);
     for (const { name, ID } of members) {
       if (name === "") found.push({ verdict: "FAIL", text: `member ${hex(ID)} was added and has never started` });
     }
@@ -165,6 +161,20 @@ async function checkMembership({ connect, endpoints: given, timeoutMs }: Context
     return { ...unknown, endpoints: given, found: [{ verdict: "FAIL", text }] };
   } finally {
     client.close();
+  }
+}
+
+/** A member with a stalled disk may list the members, but no alarms. */
+async function checkAlarms(client: Client, timeoutMs: number): Promise<Finding[]> {
+  try {
+    const { alarms } = await client.call(methods.alarm, { action: AlarmRequest_AlarmAction.GET }, { timeoutMs });
+    if (alarms.length === 0) return [{ verdict: "ok", text: "no alarms" }];
+    return alarms.map(({ memberID, alarm }) => ({
+      verdict: "FAIL",
+      text: `member ${hex(memberID)} has raised the alarm ${alarm === AlarmType.NOSPACE ? "NOSPACE" : "CORRUPT"}`,
+    }));
+  } catch (error) {
+    return [{ verdict: "FAIL", text: `the alarms cannot be listed: ${messageOf(error)}` }];
   }
 }
 
