@@ -43,6 +43,16 @@ test.each([50 * MB, 10 * MB, 7.1 * MB])("a follower that takes %d bytes a second
   for (const shape of [large, small, slowLink]) expect(run({ ...shape, takenBytes })?.outcome).toBe("caught-up");
 });
 
+test.each([
+  ["snapshot", undefined],
+  ["probe", "not-installed"],
+] as const)("a rejection in the state %s has the outcome %s", (state, outcome) => {
+  const end = { index: 100, bytes: 0 };
+  const hold = new Hold(100, true, end, 0, { lagEntries: 5000, lagBytes: MB });
+  const progress = { state, match: 0, next: 1 };
+  expect(hold.check({ nowMs: 1000, progress, end, firstIndex: 90, databaseBytes: MB, receivedBytes: 0 })).toBe(outcome);
+});
+
 test("a follower that is slower than the writes is given up once a snapshot is cheaper", () => {
   const result = run({ ...large, takenBytes: 5 * MB });
   expect(result?.outcome).toBe("too-slow");

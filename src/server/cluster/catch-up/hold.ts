@@ -83,7 +83,8 @@ export class Hold {
     this.isResponding = silentMs < connectionTimeoutMs;
     this.#extendDeadline(facts);
     if (nowMs <= this.#deadlineMs) this.#peakLagBytes = Math.max(this.#peakLagBytes, this.lagBytes);
-    if (progress.next <= this.index) return "not-installed";
+    // During a transfer, the rejection of an earlier probe may lower `next`, which has no effect.
+    if (!isSending && progress.next <= this.index) return "not-installed";
     if (this.#transfer !== undefined && nowMs - this.#transfer.atMs < GRACE_MS) return undefined;
     if (progress.match >= Math.max(previousEnd.index, firstIndex - 1)) return "caught-up";
     if (silentMs >= GRACE_MS + SCANS_PER_START * databaseScanMs(databaseBytes)) return "no-response";
