@@ -58,7 +58,7 @@ export interface ConsensusParts {
   readonly memberId: bigint;
   readonly storage: MemoryStorage;
   readonly backend: Pick<Backend, "bufferCapacity" | "drained">;
-  readonly wal: Pick<Wal, "synced">;
+  readonly wal: Pick<Wal, "save" | "synced">;
   readonly applied: Applied;
   readonly lifecycle: MemberLifecycle;
   readonly scheduler: ReadyScheduler;
@@ -380,7 +380,11 @@ export class Consensus {
 
   applyConfChange(change: ConfChange): ConfState {
     this.#leaderLease.configurationChanged();
-    if (change.type === ConfChangeType.RemoveNode && change.nodeId !== NONE) this.#soleVoter.memberRemoved();
+    if (change.type === ConfChangeType.RemoveNode && change.nodeId !== NONE) {
+      this.#soleVoter.memberRemoved();
+      // Makes the commit index durable. A member that forgot the removal would need the removed member for its quorum.
+      this.#parts.wal.save(undefined, [], true, () => undefined);
+    }
     return this.node.applyConfChange(change);
   }
 
