@@ -123,7 +123,9 @@ describe("a cluster of three", () => {
     const findingsWith = (name: string, labels: string, value: number): Finding[] => {
       const metrics = new Metrics(`${leader.metrics?.text}\n${name}{To="${follower.id}"${labels}} ${value}\n`);
       const members = [{ ...leader, metrics }, { ...follower, ...unstarted, isLearner, hasQuorum: false }, other];
-      return diagnose({ ...observation, members }).findings.filter(({ members: names }) => names[0] === follower.name);
+      const { findings, limitations } = diagnose({ ...observation, members });
+      if (labels === "") expect(limitations.join()).not.toContain("never s");
+      return findings.filter(({ members: names }) => names[0] === follower.name);
     };
     for (const name of ["etcd_network_snapshot_send_inflights_total", "quorate_server_follower_lag_bytes"]) {
       const text = JSON.stringify(findingsWith(name, "", 1));

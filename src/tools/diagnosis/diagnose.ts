@@ -15,7 +15,7 @@ import { checkDisks } from "./checks/disks.ts";
 import { checkElections } from "./checks/elections.ts";
 import { checkClusterIds, checkEndpoints } from "./checks/endpoints.ts";
 import { checkCompaction } from "./checks/history.ts";
-import { checkRepeatedSnapshots } from "./checks/catch-up.ts";
+import { checkRepeatedSnapshots, describeCatchUp } from "./checks/catch-up.ts";
 import { checkLearners } from "./checks/learners.ts";
 import { checkLinks } from "./checks/links.ts";
 import { checkLag, checkVersions } from "./checks/members.ts";
@@ -118,7 +118,8 @@ function uncomparedHashes({ consistency }: ConsistencyOptions): string[] {
   ];
 }
 
-function limitationsOf({ members: all, isComplete, loginError }: Observation): string[] {
+function limitationsOf(observation: Observation): string[] {
+  const { members: all, isComplete, loginError } = observation;
   const members = all.filter(({ isProxy }) => isProxy !== true);
   const proxies = all.filter(({ isProxy }) => isProxy === true);
   const loss =
@@ -126,7 +127,9 @@ function limitationsOf({ members: all, isComplete, loginError }: Observation): s
   const unscraped = members.filter(({ access, metrics }) => access !== "unreachable" && metrics === undefined);
   const names = listNames(unscraped.map(({ name }) => name));
   const httpOnly = members.filter(({ access, metrics }) => access === "unreachable" && metrics !== undefined);
-  const others = members.filter((member) => !httpOnly.includes(member));
+  const others = members
+    .filter((member) => !httpOnly.includes(member))
+    .map((member) => (describeCatchUp(member, observation) ? { ...member, error: "it is catching up" } : member));
   return [
     ...(loginError === undefined ? [] : [`Logging in needs a quorum, and failed: ${printableError(loginError)}.`]),
     ...(isComplete ? [] : ["The member list is not available, so only the given endpoints were checked."]),

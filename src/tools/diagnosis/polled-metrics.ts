@@ -11,6 +11,7 @@ export const polledMetrics: readonly string[] = [
   "etcd_mvcc_db_total_size_",
   "etcd_mvcc_put_total",
   "etcd_network_active_peers",
+  "etcd_network_snapshot_send_inflights_total",
   "etcd_server_go_version",
   "etcd_server_has_leader",
   "etcd_server_id",
