@@ -166,6 +166,7 @@ export class LoadPhase {
         now: () => world.nowMs,
         sleep: (ms) => world.sleep(ms),
         isServing: () => machine.isServing,
+        process: () => machine.member,
         isOver: () => this.#isOver,
       });
       this.#probes.set(machine, probing);
