@@ -4,7 +4,6 @@ import type { Member } from "../server/contract/member.ts";
 import { blocksWrites } from "../storage/backend/stalled-reader.ts";
 
 const checkPeriodMs = 1_000;
-/** One step of a hash may take several reads of a slow volume. */
 const stalledMsMin = 30_000;
 
 export interface GuardedJob {

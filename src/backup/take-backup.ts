@@ -60,6 +60,7 @@ type MemberCopy = SnapshotCopy & Pick<WrittenImage, "position" | "peerHashes">;
 /** Takes about a millisecond to hash, followed by an equally long pause. */
 const chunkBytes = 512 * 1024;
 const hashRowsPerStep = 1000;
+const pauseMsMax = 1_000;
 const unsyncedBytesMax = 8 << 20;
 const copyCacheBytes = 1 << 20;
 
@@ -147,7 +148,8 @@ async function hashCopy(
   const { disk, clock, log } = job.member.platform;
   if ((await digestFile(disk, part, () => noteProgress(job))).sha256 !== written.sha256)
     throw new Error(`${part} differs from what was written`);
-  const copy = await Backend.open(disk, clock, log, part, { readOnly: true, pageCacheBytes: copyCacheBytes });
+  const options = { readOnly: true, pageCacheBytes: copyCacheBytes, onRead: () => job.onProgress?.() };
+  const copy = await Backend.open(disk, clock, log, part, options);
   try {
     const readRevisions = (): Omit<VerifyOutput, "hash"> => {
       const compactRevision = Math.max(readScheduledCompact(copy) ?? -1, readFinishedCompact(copy) ?? -1);
@@ -315,7 +317,7 @@ async function finishHash(backup: GuardedJob, job: HashJob): Promise<KeyValueHas
   }
 }
 
-/** Pauses for as long as the work took, leaving the event loop to other tasks. */
+/** Pauses for as long as the work took, leaving the event loop to other tasks. A step that took longer has waited for the disk. */
 function pause({ platform: { clock } }: Member, workedMs: number): Promise<void> {
-  return sleep(clock, Math.ceil(workedMs));
+  return sleep(clock, Math.min(pauseMsMax, Math.ceil(workedMs)));
 }

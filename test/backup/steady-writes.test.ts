@@ -40,11 +40,13 @@ function toolOf({ platform }: Member): BackupTool {
   };
 }
 
-test("a base leaves the changes enough of the repository's bandwidth", async () => {
+/** Clients write 7 MB/s until the first base of 40 MB is stored, or for a minute. */
+async function firstBase(bytesPerMs: number, syncMs: number) {
   const member = await start(40_000_000);
   const drive = new VirtualDrive({ seed: 1 });
-  drive.bandwidth.bytesPerMs = 10_000;
+  drive.bandwidth.bytesPerMs = bytesPerMs;
   const disk = new VirtualDisk(drive, fleet.machine("m1").platform!.clock);
+  disk.times.syncMs = syncMs;
   const location = { kind: "directory", path: "/repository" } as const;
   const settings = { location, intervalMs: 1_000, baseIntervalMs: 3_600_000, retention, recipientSources: [] };
   const backup = new ContinuousBackup(settings, member, {
@@ -57,13 +59,24 @@ test("a base leaves the changes enough of the repository's bandwidth", async () 
   backup.start();
   member.lifecycle.every(valueBytes / 7_000, () => void write(member, 0));
   let lagMsMax = 0;
-  for (let waitedMs = 0; waitedMs < 60_000 && backup.window === undefined; waitedMs += 100) {
+  let waitedMs = 0;
+  for (; waitedMs < 60_000 && backup.window === undefined; waitedMs += 100) {
     await fleet.advance(100);
     lagMsMax = Math.max(lagMsMax, backup.lagMs);
   }
   backup.abandon();
   expect(backup.window).toBeDefined();
-  expect(lagMsMax).toBeLessThan(2_500);
+  return { lagMsMax, waitedMs };
+}
+
+test("a base leaves the changes enough of the repository's bandwidth", async () => {
+  expect((await firstBase(10_000, 1)).lagMsMax).toBeLessThan(2_500);
+});
+
+test("a base does not wait for changes that the repository's latency delays", async () => {
+  const { lagMsMax, waitedMs } = await firstBase(Infinity, 500);
+  expect(lagMsMax).toBeGreaterThan(2_500);
+  expect(waitedMs).toBeLessThan(25_000);
 });
 
 /** A backup without a child process, while 125 kB/s are written and compacted. 55 seconds of them exceed the quota. */
@@ -111,6 +124,21 @@ test.each([
   expect(member.backend.size).toBeLessThan(9_000_000);
   expect(failures).toEqual([]);
   expect(member.backend.openReaders).toBe(0);
+});
+
+test("a backup continues immediately after its volume has hung", async () => {
+  const member = await start(2_000_000);
+  const { disk } = fleet.machine("m1").platform!;
+  let hangs = 1;
+  disk.readDelay = (path) => (path.endsWith("/db") && hangs-- > 0 ? 20_000 : 0.02);
+  const { signal } = new AbortController();
+  const { clock } = member.platform;
+  const startedMs = clock.monotonic();
+  await fleet.run(
+    takeBackup({ member, tool: toolOf(member), signal, directory: "/backups", recipients: [], retention }),
+  );
+  expect(clock.monotonic() - startedMs).toBeGreaterThan(20_000);
+  expect(clock.monotonic() - startedMs).toBeLessThan(25_000);
 });
 
 test("a backup that is slow but progresses is completed", async () => {

@@ -26,8 +26,8 @@ import type { TimelineState } from "./timeline-state.ts";
 const replayMax = { entries: 2_000_000, segments: 25_000, bytes: 256 << 20 };
 const checkIntervalMs = 600_000;
 const retryMs = { first: 2_000, max: 600_000 };
-/** After each part of this size, the upload of a base waits for a backlog of changes, for this long at most. */
-const yielding = { bytes: 8 << 20, msMax: 10_000 };
+/** After each part of this size, the upload of a base waits for a backlog of changes, at most twice as long as the part took. */
+const yieldBytes = 8 << 20;
 
 export class BaseKeeper {
   /** The IDs of the timelines because of which a restore would ask for `--timeline`. */
@@ -52,7 +52,7 @@ export class BaseKeeper {
   #notBeforeMs = 0;
   readonly #backoff = new Backoff(retryMs);
 
-  /** @param hasBacklog - whether this member is uploading changes, and has more than one segment of them. */
+  /** @param hasBacklog - whether this member is uploading changes, and a pause of the base may help them. */
   constructor(context: BackupContext, state: TimelineState, finder: TimelineFinder, hasBacklog: () => boolean) {
     this.#hasBacklog = hasBacklog;
     this.#context = context;
@@ -211,6 +211,9 @@ export class BaseKeeper {
       const taken = await takeBackup({ member, tool, directory, recipients, retention, followsDispute, signal });
       const { name, facts, index, isDisputed } = taken;
       const { revision, size } = facts;
+      await this.#state.refresh();
+      // Retention has then deleted the changes between the two, and this base would be followed by a gap.
+      if (index < (this.#state.bases.at(0)?.index ?? 0)) throw new Error("another member has stored a later base");
       // A base must not look older than the writes that it holds, and must sort after another base of the same index.
       const twins = this.#state.bases.filter((base) => base.index === index).map((base) => base.timeMs + 1);
       const timeMs = Math.max(taken.timeMs, head.timeMs, ...twins);
@@ -244,13 +247,13 @@ export class BaseKeeper {
   /** Changes that get too little bandwidth leave the WAL before they are uploaded, which ends the timeline and this base. */
   #yieldToChanges(): (position: number) => Promise<void> {
     const { clock } = this.#context.member.platform;
-    let yieldedAt = 0;
+    let resumed = { position: 0, atMs: clock.monotonic() };
     return async (position) => {
-      if (position - yieldedAt < yielding.bytes) return;
-      yieldedAt = position;
-      const untilMs = clock.monotonic() + yielding.msMax;
-      while (this.#hasBacklog() && !this.#state.signal.aborted && clock.monotonic() < untilMs)
+      if (position - resumed.position < yieldBytes) return;
+      const untilMs = clock.monotonic() + 2 * (clock.monotonic() - resumed.atMs);
+      while (this.#hasBacklog() && !this.#state.signal.aborted && clock.monotonic() + tickMs <= untilMs)
         await sleep(clock, tickMs);
+      resumed = { position, atMs: clock.monotonic() };
     };
   }
 

@@ -30,6 +30,8 @@ const rivalCheckMs = { usual: 120_000, afterTakeover: 5_000 };
 const baseless = { msMin: 600_000, passes: 6 };
 /** A backlog of this size is uploaded before the interval ends, while its entries are still in memory. */
 const backlogEntriesMax = 4_000;
+/** Beyond this lag, pausing a base has not helped the changes. The base must then finish before the timeline ends. */
+const yieldingLagMsMax = 10_000;
 const sharedTimeline = "another cluster with the same ID writes to it";
 
 /** What outlives a timeline. */
@@ -74,7 +76,8 @@ export class TimelineRole {
     this.head = head;
     this.isUploader = waitsOf(context).isAlone || head.member === this.#ownId;
     this.sinceMs = this.#tookOverMs = this.#listedMs = this.#clock.monotonic();
-    const hasBacklog = (): boolean => this.isUploader && this.#hasBacklog && !parts.failures.isFailing;
+    const hasBacklog = (): boolean =>
+      this.isUploader && this.#hasBacklog && !parts.failures.isFailing && lag.backlogMs < yieldingLagMsMax;
     this.bases = new BaseKeeper(context, state, finder, hasBacklog);
     this.#backfill = new Backfill(context, state, writer, lag.journal.copy());
   }

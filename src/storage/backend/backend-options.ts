@@ -11,6 +11,8 @@ export interface BackendOptions {
   readonly pageCacheBytes?: number;
   /** See `BoltOptions`. */
   readonly stagedBytes?: number;
+  /** @see BoltOptions.onRead */
+  readonly onRead?: (() => void) | undefined;
   /** For random reads: see `BoltOptions`. */
   readonly keepsBranches?: boolean;
   /** `overloaded` is true once this many bytes are buffered. Default 64 MiB. */

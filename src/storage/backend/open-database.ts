@@ -16,6 +16,7 @@ export function boltOptions(options: BackendOptions, initialMmapSize: number): B
     readOnly: options.readOnly === true,
     noSync: options.noSync === true,
     stagedBytes: options.stagedBytes,
+    onRead: options.onRead,
     keepsBranches: options.keepsBranches === true,
     ...(options.pageCacheBytes === undefined ? {} : { pageCacheBytes: options.pageCacheBytes }),
   };

@@ -39,6 +39,8 @@ export interface BoltOptions {
   readonly pageCacheBytes?: number;
   /** Maximum bytes of recent reads and read-ahead, if the page cache is as large. Default 4 MiB. */
   readonly stagedBytes?: number | undefined;
+  /** Called after each read that does not block. */
+  readonly onRead?: (() => void) | undefined;
   /** Caches branch pages in addition, up to {@link branchShare} of the database, so that a lookup reads only its leaf. */
   readonly keepsBranches?: boolean;
   /** Page size of a new file (a power of two). Default 4096. */
@@ -152,6 +154,7 @@ export class BoltDb {
       const reads = new StagedFile(
         file,
         Math.min(options.pageCacheBytes ?? pageCacheBytesDefault, options.stagedBytes ?? stagedBytesDefault),
+        options.onRead,
       );
       const meta = yield* reading(() => readMeta(reads, file.path));
       const db = new BoltDb({ file, reads, size }, path, options, meta);

@@ -43,6 +43,7 @@ export class StagedFile {
   readonly scanBlocks: number;
   readonly #file: DiskFile;
   readonly #bytesMax: number;
+  readonly #onRead: (() => void) | undefined;
   readonly #blocks = new Map<number, Extent>();
   readonly #idle = new Set<Extent>();
   readonly #queued = new Set<ReadWait>();
@@ -57,7 +58,8 @@ export class StagedFile {
   #failed: { readonly position: number; readonly length: number } | undefined;
 
   /** @param bytesMax - limits idle blocks and read-ahead. Blocks that a reader needs are always admitted. */
-  constructor(file: DiskFile, bytesMax: number) {
+  constructor(file: DiskFile, bytesMax: number, onRead?: () => void) {
+    this.#onRead = onRead;
     this.#file = file;
     this.#bytesMax = bytesMax;
     this.scanBlocks = aheadBlocksMax * Math.max(Math.floor(bytesMax / (8 << 20)), 1);
@@ -262,6 +264,7 @@ export class StagedFile {
     this.#file.read(target, first * blockBytes, urgency).then(
       (length) => {
         extent.length = length;
+        this.#onRead?.();
         this.#ended(extent, owner, undefined);
       },
       (error: unknown) => {
