@@ -34,6 +34,7 @@ test("backups continue after the clock jumps forward and back, and the last succ
   const member = Object.create(real, {
     platform: { value: { ...real.platform, clock } },
     readIndex: { value: real.readIndex.bind(real) },
+    spaceGate: { value: real.spaceGate },
   }) as Member;
   const tool: BackupTool = {
     verify: (path, scratch) => drill(real.platform, path, join(scratch, "drill")),
