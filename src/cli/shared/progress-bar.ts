@@ -27,6 +27,10 @@ export class ProgressBar {
     this.#sink.write(`\r${line}`);
   }
 
+  erase(): void {
+    if (this.#shown !== "") this.#sink.write(`\r${" ".repeat(this.#shown.length)}\r`);
+  }
+
   finish(): void {
     this.show(this.#total);
     if (this.#isShown) this.#sink.write("\n");

@@ -42,7 +42,7 @@ async function unpack(disk: Disk, source: DiskFile, given: GivenFile, file: Disk
  *
  * @param fallback - used in a container without a writable temporary directory.
  */
-function createUnlinkedFile(disk: Disk, fallback: string): DiskFile {
+export function createUnlinkedFile(disk: Disk, fallback: string, purpose = "unpack the snapshot"): DiskFile {
   for (const directory of [tmpdir(), fallback]) {
     const path = join(directory, `.quorate-${randomUUID()}`);
     try {
@@ -53,5 +53,5 @@ function createUnlinkedFile(disk: Disk, fallback: string): DiskFile {
       if (!(error instanceof DiskError)) throw error;
     }
   }
-  throw new Error(`cannot create a file in ${tmpdir()} to unpack the snapshot: set TMPDIR to a writable directory`);
+  throw new Error(`cannot create a file in ${tmpdir()} to ${purpose}: set TMPDIR to a writable directory`);
 }

@@ -7,6 +7,8 @@
  */
 const separators: readonly number[] = [...Buffer.from("/:|.,;#\0_-", "latin1")];
 
+/** Number of keys sampled to choose the separator. */
+export const sampledKeys = 200;
 /** Maximum prefix depth, because a key may have a million separators. Deeper prefixes count toward their ancestor. */
 export const levelsMax = 16;
 /** Later bytes of a key are never read. */

@@ -20,15 +20,15 @@ const slotsPerStep = 50_000;
 
 /** @param count - maximum length of each list. */
 export function* topKeys(index: KeyIndex, count: number): Steps<TopKeys> {
-  const largest = new TopSlots(count);
-  const mostRevised = new TopSlots(count);
+  const largest = new TopList<number>(count);
+  const mostRevised = new TopList<number>(count);
   for (let slot = 0; slot < index.slotCount; slot++) {
     largest.offer(slot, index.liveBytes(slot));
     mostRevised.offer(slot, index.olderRevisions(slot));
     if (slot % slotsPerStep === slotsPerStep - 1) yield;
   }
   // Keys may have changed during the scan, so report their current usage.
-  const usageOf = ({ slots }: TopSlots): KeyUsage[] =>
+  const usageOf = ({ items: slots }: TopList<number>): KeyUsage[] =>
     slots.filter((slot) => index.isUsed(slot)).map((slot) => ({ key: index.key(slot), ...index.usage(slot) }));
   return {
     largest: usageOf(largest).sort((a, b) => b.liveBytes - a.liveBytes),
@@ -36,9 +36,9 @@ export function* topKeys(index: KeyIndex, count: number): Steps<TopKeys> {
   };
 }
 
-/** The slots with the highest positive values, in descending order. */
-class TopSlots {
-  readonly slots: number[] = [];
+/** The items with the highest positive values, in descending order. */
+export class TopList<Item> {
+  readonly items: Item[] = [];
   readonly #values: number[] = [];
   readonly #count: number;
   /** The minimum value that a new entry must exceed. */
@@ -48,16 +48,16 @@ class TopSlots {
     this.#count = count;
   }
 
-  offer(slot: number, value: number): void {
+  offer(item: Item, value: number): void {
     if (value <= this.#threshold) return;
-    let at = this.slots.length;
+    let at = this.items.length;
     while (at > 0 && this.#values[at - 1] < value) at--;
-    this.slots.splice(at, 0, slot);
+    this.items.splice(at, 0, item);
     this.#values.splice(at, 0, value);
-    if (this.slots.length > this.#count) {
-      this.slots.pop();
+    if (this.items.length > this.#count) {
+      this.items.pop();
       this.#values.pop();
     }
-    if (this.slots.length === this.#count) this.#threshold = this.#values[this.#count - 1];
+    if (this.items.length === this.#count) this.#threshold = this.#values[this.#count - 1];
   }
 }

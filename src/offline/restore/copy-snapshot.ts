@@ -1,24 +1,14 @@
-/**
- * Copies the database out of a snapshot file. `snapshot save` appends the SHA-256 of the database, so the file size is
- * 32 modulo 512. A plain copy of `member/snap/db` has no digest. Either may be compressed with zip or gzip.
- */
+/** Copies the database out of a snapshot file or a copy of `member/snap/db`. Either may be compressed with zip or gzip. */
 import { createHash } from "node:crypto";
 import { dirname } from "node:path";
 import { equalBytes } from "../../base/bytes.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
 import { describeFailure, describingFailure } from "../../platform/file-error.ts";
 import { Writeback } from "../../platform/writeback.ts";
+import { digestSize, hasDigest } from "../inspect/snapshot-digest.ts";
 import { formatOfFile, type GivenFile } from "../unpack/file-format.ts";
 
-export const digestSize = 32;
-/** Smallest sector of a disk; page sizes are multiples of it. */
-const sectorSize = 512;
 const chunkSize = 4 << 20;
-
-/** Whether a file of `size` bytes ends in a digest. */
-export function hasDigest(size: number): boolean {
-  return size % sectorSize === digestSize;
-}
 
 export interface CopyOptions {
   readonly skipHashCheck: boolean;

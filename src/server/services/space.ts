@@ -1,8 +1,9 @@
 /** `quoratepb.Space`: this member's database usage, for `quorate space`. A quorate extension. */
-import type { PrefixUsage, Usage } from "../../mvcc/usage/usage.ts";
+import type { PrefixUsage } from "../../mvcc/usage/usage.ts";
 import { DiskError, type VolumeSpace } from "../../platform/disk.ts";
 import { slicerOf } from "../../platform/slicer.ts";
-import { type Rows, UsageRequest, UsageResponse } from "../../wire/gen/quoratepb/space.ts";
+import { UsageRequest, UsageResponse } from "../../wire/gen/quoratepb/space.ts";
+import { rowsOf } from "../usage/rows-message.ts";
 import type { Member } from "../contract/member.ts";
 import { limitsMessage } from "./limits-message.ts";
 import type { ServiceContext } from "./service-context.ts";
@@ -59,15 +60,6 @@ async function volumeOf({ platform, config }: Member): Promise<VolumeSpace | und
     if (!(error instanceof DiskError)) throw error;
     return undefined;
   }
-}
-
-function rowsOf({ keys, liveBytes, historyRows, historyBytes }: Usage): Rows {
-  return {
-    keys: BigInt(keys),
-    liveBytes: BigInt(liveBytes),
-    historyRows: BigInt(historyRows),
-    historyBytes: BigInt(historyBytes),
-  };
 }
 
 function wholeBytes(perMinute: number | undefined): bigint | undefined {

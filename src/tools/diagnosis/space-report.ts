@@ -7,7 +7,7 @@ import { alarmsIn, type RaisedAlarm } from "./alarms.ts";
 import type { KeyCounts } from "./count-keys.ts";
 import { limitsReport } from "./prefix-quotas.ts";
 import type { LimitsReport } from "./quota-types.ts";
-import { type MemberSpace, numberOf } from "./space.ts";
+import { type MemberSpace, numberOf, type SnapshotRevisions } from "./space.ts";
 
 export interface RowsReport {
   readonly keys: number;
@@ -88,6 +88,14 @@ function usageReport(usage: UsageResponse): Partial<SpaceReport> {
     largestKeys: usage.largestKeys.map(keyReport),
     mostRevisedKeys: usage.mostRevisedKeys.map(keyReport),
   };
+}
+
+export type SnapshotReport = Omit<SpaceReport, "endpoint" | "memberId"> &
+  Partial<SnapshotRevisions> & { readonly snapshot: string };
+
+export function snapshotReport(space: MemberSpace): SnapshotReport {
+  const { endpoint, memberId: _, ...sizes } = spaceReport(space);
+  return { snapshot: endpoint, ...space.snapshot, ...sizes };
 }
 
 function countsReport({ keys, prefixes, isComplete }: KeyCounts): Partial<SpaceReport> {

@@ -34,10 +34,18 @@ export interface MemberSpace {
   readonly quotaBytes: number | undefined;
   /** Whether the endpoint is a gRPC proxy. The status is then any member's. */
   readonly isProxy?: boolean;
+  /** Set for a snapshot file. `endpoint` is then its path, and `status` has only the sizes. */
+  readonly snapshot?: SnapshotRevisions;
   /** Exactly one of `usage` and `counts` is set. */
   readonly usage: UsageResponse | undefined;
   readonly counts: KeyCounts | undefined;
   readonly summary: UsageSummary | undefined;
+}
+
+export interface SnapshotRevisions {
+  readonly revision: number;
+  /** 0 if there was no compaction. */
+  readonly compactRevision: number;
 }
 
 export interface SpaceQuery {
@@ -91,7 +99,7 @@ function remainingBytes({ dbSize, dbSizeInUse }: StatusResponse, quotaBytes = In
   return Math.min(Number(usage.ordinaryWriteLimit ?? quotaBytes) - Number(dbSizeInUse), onVolume);
 }
 
-function summarize(
+export function summarize(
   { total, bytesPerMinute, prefixes, mainPrefix }: UsageResponse,
   usedBytes: number,
   remaining: number,

@@ -1,5 +1,6 @@
 /** `quorate get`. The decoder is loaded only when the command runs. */
 import type { Command } from "../../shared/command.ts";
+import { snapshotFlags } from "../snapshot-flags.ts";
 import { valueFlags } from "./value-flags.ts";
 
 export const getCommand: Command = {
@@ -17,20 +18,7 @@ export const getCommand: Command = {
   example: `  quorate get /registry/pods/default/web
   quorate get --prefix --keys-only /registry/deployments/ --snapshot backup.db`,
   flags: [
-    {
-      name: "snapshot",
-      type: "string",
-      initial: "",
-      usage: "read this snapshot or database file, not a cluster",
-      completes: "file",
-    },
-    {
-      name: "identity-file",
-      type: "string",
-      initial: "",
-      usage: "file with age identities, for an encrypted snapshot",
-      completes: "file",
-    },
+    ...snapshotFlags,
     { name: "rev", type: "unsigned", initial: 0n, usage: "revision to read (default: the latest)" },
     { name: "prefix", type: "bool", initial: false, usage: "show every key that starts with <key>" },
     { name: "keys-only", type: "bool", initial: false, usage: "show keys without values" },

@@ -1,10 +1,11 @@
-/** Opens a snapshot or database file as a history. */
+/** Opens a snapshot or database file, which may be compressed or encrypted. */
 import { decryptChunks } from "../../../backup/encrypt.ts";
 import { messageOf } from "../../../base/errors.ts";
 import { FileHistory } from "../../../tools/history/file-history.ts";
 import type { History } from "../../../tools/history/history.ts";
 import { readRange } from "../../../offline/unpack/chunks.ts";
 import { UnpackError } from "../../../offline/unpack/file-format.ts";
+import type { Disk } from "../../../platform/disk.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
 import type { BoltDb } from "../../../storage/bbolt/db.ts";
 import { type Decrypt, openSnapshotDatabase } from "../../shared/snapshot-database.ts";
@@ -18,7 +19,24 @@ export interface SnapshotFile {
 }
 
 /** @param identityFile - empty: none. @throws {Error} naming the file and the cause. */
-export async function openSnapshotFile(path: string, terminal: Terminal, identityFile: string): Promise<SnapshotFile> {
+export function openSnapshotFile(path: string, terminal: Terminal, identityFile: string): Promise<SnapshotFile> {
+  return readSnapshot(path, terminal, identityFile, async (db) => {
+    const tx = db.begin(false);
+    const close = (): void => {
+      tx.rollback();
+      db.close();
+    };
+    return { history: new FileHistory(tx), close };
+  });
+}
+
+/** @param read - owns the database, unless it throws. @throws {Error} naming the file and the cause. */
+export async function readSnapshot<Result>(
+  path: string,
+  terminal: Terminal,
+  identityFile: string,
+  read: (db: BoltDb, disk: Disk) => Promise<Result>,
+): Promise<Result> {
   const identities = identityFile === "" ? [] : readLines(identityFile, "identity");
   const decrypt: Decrypt = async (source, target) => {
     if (identities.length === 0) throw new Error("it is encrypted with age: give --identity-file");
@@ -33,12 +51,7 @@ export async function openSnapshotFile(path: string, terminal: Terminal, identit
     const disk = new NodeDisk(new ToolLogger(terminal.error, { caller: "quorate/get/snapshot-file.ts" }));
     if (disk.stat(path).size === 0) throw new Error("it is empty");
     db = await openSnapshotDatabase(disk, path, decrypt);
-    const tx = db.begin(false);
-    const close = (): void => {
-      tx.rollback();
-      db?.close();
-    };
-    return { history: new FileHistory(tx), close };
+    return await read(db, disk);
   } catch (error) {
     db?.close();
     if (error instanceof UnpackError) throw error;

@@ -4,9 +4,10 @@ import { clusterFlag } from "../../etcdctl/commands/endpoint.ts";
 import { type Context, openContext } from "../../etcdctl/connect.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
-import { spaceReport } from "../../../tools/diagnosis/space-report.ts";
+import { snapshotReport, spaceReport } from "../../../tools/diagnosis/space-report.ts";
 import { readMemberSpace, type MemberSpace } from "../../../tools/diagnosis/space.ts";
 import { wantsJson } from "../output-format.ts";
+import { snapshotFlags } from "../snapshot-flags.ts";
 import { spaceText } from "./text.ts";
 
 const limitMax = 100n;
@@ -16,14 +17,17 @@ export const spaceCommand: Command = {
   summary: "Shows database usage: live data, history, the largest prefixes and keys, growth and a forecast",
   description:
     "Separates live data from history and free pages, and explains why writes are rejected, if they are. Shows the usage " +
-    "of each prefix quota. For upstream members it shows only the file size and key counts.",
-  example: "quorate space\nquorate space --cluster --limit 20 -w json",
+    "of each prefix quota. For upstream members it shows only the file size and key counts; pass a snapshot with --snapshot to see bytes. That needs no cluster, and temporary space for the keys but not the values.",
+  example: "quorate space\nquorate space --cluster --limit 20 -w json\nquorate space --snapshot backup.db",
   exitCodes: {
-    1: "A member did not respond, or rejected the credentials.",
+    1: "A member did not respond, or rejected the credentials; or the snapshot cannot be read.",
     2: "With --cluster, authentication failed before the members were listed.",
   },
   sharedFlags: [clusterFlag],
-  flags: [{ name: "limit", type: "unsigned", initial: 10n, usage: "number of prefixes and keys to list, 1 to 100" }],
+  flags: [
+    { name: "limit", type: "unsigned", initial: 10n, usage: "number of prefixes and keys to list, 1 to 100" },
+    ...snapshotFlags,
+  ],
   run,
 };
 
@@ -32,6 +36,8 @@ async function run(invocation: Invocation): Promise<void> {
   if (args.length > 0) throw badArguments("space takes no arguments");
   const limit = flags.integer("limit");
   if (limit < 1n || limit > limitMax) throw badArguments(`--limit must be from 1 to ${limitMax}, not ${limit}`);
+  if (flags.changed("snapshot")) return runOnSnapshot(invocation, Number(limit));
+  if (flags.changed("identity-file")) throw badArguments("--identity-file needs --snapshot");
   const context = await openContext(invocation);
   if (context.endpoints.length === 0) throw badArguments("--endpoints must name at least one endpoint");
   const isJson = wantsJson(flags);
@@ -46,6 +52,18 @@ async function run(invocation: Invocation): Promise<void> {
   if (isJson) terminal.output.write(`${JSON.stringify(members.map(spaceReport))}\n`);
   else if (members.length > 0) terminal.output.write(spaceText(members));
   if (members.length < context.endpoints.length) throw new CommandFailure(ExitCode.Error, undefined);
+}
+
+async function runOnSnapshot({ flags, terminal }: Invocation, limit: number): Promise<void> {
+  if (flags.bool("cluster")) throw badArguments("--snapshot and --cluster cannot be combined");
+  if (flags.text("snapshot") === "") throw badArguments("--snapshot must name a file");
+  const { measureSnapshotFile } = await import("./snapshot.ts");
+  const space = await measureSnapshotFile(flags.text("snapshot"), {
+    limit,
+    terminal,
+    identityFile: flags.text("identity-file"),
+  });
+  terminal.output.write(wantsJson(flags) ? `${JSON.stringify([snapshotReport(space)])}\n` : spaceText([space]));
 }
 
 async function queryEndpoint({ connect, timeoutMs }: Context, endpoint: string, limit: number): Promise<MemberSpace> {

@@ -2,6 +2,7 @@
 import { percent } from "../../../tools/diagnosis/text.ts";
 import { humanSize } from "../../../base/human-size.ts";
 import { printableKey } from "../../../base/printable-key.ts";
+import { printableText } from "../../../base/printable-text.ts";
 import { describeUsage, describeMinutes } from "../../../server/usage/summary.ts";
 import type { UsageResponse } from "../../../wire/gen/quoratepb/space.ts";
 import { alarmsIn } from "../../../tools/diagnosis/alarms.ts";
@@ -21,9 +22,11 @@ export function spaceText(members: readonly MemberSpace[]): string {
   const reporter = members.find(({ usage }) => usage !== undefined) ?? members[0];
   const sentence = reporter.summary === undefined ? "" : describeUsage(reporter.summary);
   const parts = [sentence === "" ? "" : `${sentence}\n`, ...new Set(members.flatMap(({ status }) => alarms(status)))];
-  parts.push(...shortages(members), columns([memberHeader, ...members.map(memberRow)]), ...quotasText(members));
+  const isLive = reporter.snapshot === undefined;
+  const sizes = isLive ? [memberHeader, ...members.map(memberRow)] : snapshotRows(reporter);
+  parts.push(...shortages(members), columns(sizes), ...quotasText(members));
   const source = members.length > 1 ? `Reported by ${reporter.endpoint}.\n` : "";
-  if (reporter.usage !== undefined) parts.push(source + usageText(reporter.usage));
+  if (reporter.usage !== undefined) parts.push(source + usageText(reporter.usage, isLive));
   else if (reporter.counts !== undefined) parts.push(source + countsText(reporter.counts, reporter.isProxy === true));
   return parts.filter((part) => part !== "").join("\n");
 }
@@ -76,6 +79,17 @@ function memberRow({ endpoint, status, quotaBytes, usage, summary }: MemberSpace
   ];
 }
 
+function snapshotRows({ endpoint, status, usage, snapshot }: MemberSpace): string[][] {
+  const { keys = 0n, liveBytes = 0n, historyBytes = 0n } = usage?.total ?? {};
+  const sizes = [status.dbSize, liveBytes, historyBytes, status.dbSize - status.dbSizeInUse].map((bytes) =>
+    humanSize(Number(bytes)),
+  );
+  return [
+    ["SNAPSHOT", "DATABASE", "LIVE", "HISTORY", "FREE", "KEYS", "REVISION", "COMPACTED AT"],
+    [printableText(endpoint), ...sizes, `${keys}`, `${snapshot?.revision}`, `${snapshot?.compactRevision || "-"}`],
+  ];
+}
+
 function quotaText(size: number, quotaBytes: number | undefined): string {
   if (quotaBytes === undefined) return unknown;
   return quotaBytes === Infinity ? "none" : `${percent(size / quotaBytes)} of ${humanSize(quotaBytes)}`;
@@ -88,18 +102,18 @@ function growthText(perMinute: number | undefined): string {
   return `${perMinute < 0 ? "-" : ""}${humanSize(Math.abs(perMinute))}/min`;
 }
 
-function usageText({ total, prefixes, largestKeys, mostRevisedKeys }: UsageResponse): string {
+function usageText({ total, prefixes, largestKeys, mostRevisedKeys }: UsageResponse, hasGrowth: boolean): string {
   const all = bytesOfRows(total);
   const tables = [
     columns([
-      ["LARGEST PREFIXES", "SHARE", "LIVE", "HISTORY", "KEYS", "GROWTH"],
+      ["LARGEST PREFIXES", "SHARE", "LIVE", "HISTORY", "KEYS", ...(hasGrowth ? ["GROWTH"] : [])],
       ...prefixes.map(({ prefix, rows, bytesPerMinute }) => [
         prefix.length === 0 ? "(all keys)" : printableKey(prefix, keyWidth),
         percent(bytesOfRows(rows) / all),
         humanSize(Number(rows?.liveBytes ?? 0n)),
         humanSize(Number(rows?.historyBytes ?? 0n)),
         `${rows?.keys ?? 0n}`,
-        growthText(numberOf(bytesPerMinute)),
+        ...(hasGrowth ? [growthText(numberOf(bytesPerMinute))] : []),
       ]),
     ]),
     columns([
@@ -125,6 +139,9 @@ function countsText({ keys, prefixes, isComplete }: KeyCounts, isProxy: boolean)
   const rows = prefixes.map((each) => [printableKey(each.prefix, keyWidth), `${each.keys}`, percent(each.keys / keys)]);
   return (
     `${server}\nIt has ${keys} keys${isComplete ? "" : "; not all of their prefixes were counted"}.\n\n` +
-    columns([["PREFIX", "KEYS", "SHARE"], ...rows])
+    columns([["PREFIX", "KEYS", "SHARE OF KEYS"], ...rows]) +
+    (rows.length === 0 ? "" : "\n") +
+    "These are key counts, not sizes. For bytes, history and the largest keys, run:\n" +
+    "  quorate backup save backup.db && quorate space --snapshot backup.db\n"
   );
 }

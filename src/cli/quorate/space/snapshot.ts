@@ -1,0 +1,36 @@
+/** Measures a snapshot file, with a progress bar on a terminal. */
+import { dirname } from "node:path";
+import { NodeClock } from "../../../platform/node/clock.ts";
+import { slicerOf } from "../../../platform/slicer.ts";
+import { readSnapshotSpace } from "../../../tools/diagnosis/snapshot-space.ts";
+import type { MemberSpace } from "../../../tools/diagnosis/space.ts";
+import { ProgressBar } from "../../shared/progress-bar.ts";
+import { createUnlinkedFile } from "../../shared/snapshot-database.ts";
+import type { Terminal } from "../../shared/terminal.ts";
+import { readSnapshot } from "../get/snapshot-file.ts";
+
+export interface MeasureOptions {
+  /** The maximum number of prefixes and keys to report. */
+  readonly limit: number;
+  readonly terminal: Terminal;
+  /** Empty: none. */
+  readonly identityFile: string;
+}
+
+/** @throws {Error} naming the file and the cause. */
+export function measureSnapshotFile(
+  path: string,
+  { limit, terminal, identityFile }: MeasureOptions,
+): Promise<MemberSpace> {
+  return readSnapshot(path, terminal, identityFile, async (db, disk) => {
+    const bar = new ProgressBar(terminal.error, 100);
+    const space = await readSnapshotSpace(db, {
+      limit,
+      createFile: () => createUnlinkedFile(disk, dirname(path), "sort the keys"),
+      run: (steps) => slicerOf(new NodeClock()).run("usage report", steps),
+      onProgress: (share) => bar.show(Math.floor(share * 100)),
+    }).finally(() => bar.erase());
+    db.close();
+    return space;
+  });
+}
