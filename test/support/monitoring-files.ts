@@ -17,8 +17,20 @@ export interface Dashboard {
     readonly id: number;
     readonly title: string;
     readonly gridPos: { readonly x: number; readonly y: number; readonly w: number; readonly h: number };
-    readonly targets?: readonly { readonly expr: string; readonly legendFormat: string }[];
+    readonly targets?: readonly Target[];
+    readonly fieldConfig?: {
+      readonly defaults: {
+        readonly thresholds?: { readonly steps: readonly { readonly color: string; readonly value: number | null }[] };
+      };
+    };
   }[];
+}
+
+interface Target {
+  readonly expr: string;
+  readonly legendFormat: string;
+  /** Grafana's "Min step". */
+  readonly interval?: string;
 }
 
 export const rulesPath = join(root, "deploy/prometheus-rules.yaml");
