@@ -1,7 +1,7 @@
 # Prometheus alert rules for quorate. See docs/operations/monitoring.md.
 #
 # A cluster is the set of targets with equal `job`, `cluster` and `namespace` labels; the last two are optional.
-# Rules on etcd_* metrics also cover upstream members. Each runbook_url is relative to the quorate repository.
+# Rules on etcd_* metrics also cover upstream members. Each runbook_url is relative to the installation, such as /opt/quorate.
 groups:
   - name: quorate-availability
     rules:

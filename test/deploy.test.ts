@@ -8,6 +8,7 @@ import { parseArguments } from "../src/embed/settings/parse.ts";
 import { quorateVersion } from "../src/embed/version.ts";
 import { etcdVersion } from "../src/membership/version.ts";
 import { CertificateAuthority, certificatesMissing } from "./support/certificates.ts";
+import { citedPages, expectManual } from "./support/manual.ts";
 import { freePorts, program, removeFolder, root, runSync, temporaryFolder } from "./support/process.ts";
 
 interface Probe {
@@ -208,6 +209,8 @@ test("the package holds what it needs to run, and the files to deploy it", () =>
   expect(paths.filter((path) => path.includes("v8cache"))).toEqual([]);
   expect(paths).toEqual(expect.arrayContaining(["deploy/etcd.service", "deploy/etcd.yaml", "deploy/Dockerfile"]));
   expect(paths).toEqual(expect.arrayContaining(["deploy/prometheus-rules.yaml", "deploy/grafana-dashboard.json"]));
+  expect(paths).toEqual(expect.arrayContaining(citedPages().map((link) => link.split("#")[0])));
+  expectManual(root);
   expect(paths.filter((path) => /\.test\.|\.map$/.test(path))).toEqual([]);
   // Programs and library are bundles: nothing of dist is left over.
   const built = paths.filter((path) => path.startsWith("dist/")).map((path) => path.split("/")[1]);

@@ -23,7 +23,7 @@ export function brokenLinks(root: string, pages: readonly string[]): string[] {
   );
 }
 
-function resolves(page: string, link: string): boolean {
+export function resolves(page: string, link: string): boolean {
   if (/^[a-z][a-z+.-]*:/i.test(link)) return true;
   const [path, anchor] = link.split("#").map(decodeURIComponent);
   const target = path === "" ? page : join(dirname(page), path);

@@ -1,4 +1,4 @@
-/** The folder of single executables, with their licenses and SBOM. */
+/** The folder of single executables, with their licenses, SBOM and manual. */
 import { cpSync, readFileSync } from "node:fs";
 import { basename, join, resolve } from "node:path";
 import { readSbom, sbomPath, withRuntime, writeSbom } from "../sbom/document.ts";
@@ -12,6 +12,8 @@ export function writeExecutables(source: string, runtime: Runtime, folder: strin
   for (const file of ["LICENSE", "dist/THIRD-PARTY-LICENSES.txt", "deploy/etcd.service"]) {
     cpSync(join(source, file), join(folder, basename(file)));
   }
+  for (const name of ["docs", "CHANGELOG.md", "SECURITY.md"])
+    cpSync(join(source, name), join(folder, name), { recursive: true });
   cpSync(runtime.license, join(folder, "NODE-LICENSE"));
   writeSbom(join(folder, "sbom.cdx.json"), withRuntime(readSbom(join(source, sbomPath)), runtime.version));
 }

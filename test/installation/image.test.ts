@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { parse, stringify } from "yaml";
 import { selectRuntime } from "../../scripts/release/runtime.ts";
 import { eventually } from "../support/eventually.ts";
+import { expectManual } from "../support/manual.ts";
 import { root } from "../support/process.ts";
 import { type Job, lacksRoot, Shell } from "./shell.ts";
 
@@ -123,6 +124,8 @@ describe.skipIf(lacksRoot)("the image", () => {
       revision: 2,
     });
   });
+
+  test("has the manual", () => expectManual(join(shell.run(`${buildah} mount etcd`).trim(), "opt/quorate")));
 
   test("has its compile caches built in", () => {
     const listed = shell.run(`ls "$(${buildah} mount etcd)"/opt/quorate/dist/tools`);

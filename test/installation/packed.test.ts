@@ -9,6 +9,7 @@ import { gunzipSync } from "node:zlib";
 import { build } from "esbuild";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { readSbom, sbomPath } from "../../scripts/sbom/document.ts";
+import { expectManual } from "../support/manual.ts";
 import { root, runAsync } from "../support/process.ts";
 import { Project } from "./application.ts";
 
@@ -27,6 +28,8 @@ test("no other package is installed", () => {
     "quorate",
   ]);
 });
+
+test("the manual is installed", () => expectManual(installed(".")));
 
 test("the SBOM lists the libraries of every bundle, and no build tool", () => {
   const licensed = readFileSync(installed("dist/THIRD-PARTY-LICENSES.txt"), "utf8").match(

@@ -3,6 +3,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { quorateVersion } from "../../src/embed/version.ts";
+import { expectManual } from "../support/manual.ts";
 import { examplesOf, Shell } from "./shell.ts";
 import { createProject, expectWorkingDependency, expectWorkingPrograms } from "./usage.ts";
 
@@ -26,6 +27,7 @@ function componentsOf(path: string): string[] {
 test("the unpacked archive works", async () => {
   shell.run(`tar -xzf ${released(".tar.gz")}`, shell.home);
   await expectWorkingPrograms(join(shell.home, title, "bin"));
+  expectManual(join(shell.home, title));
 });
 
 test("npm installs the archive without a registry", async () => {
@@ -48,6 +50,8 @@ describe.skipIf(process.platform !== "linux")("the single executables", () => {
   const executables = (): string => released(`-linux-${process.arch}`);
 
   test("work", () => expectWorkingPrograms(executables()));
+
+  test("come with the manual", () => expectManual(executables()));
 
   test("embed Node.js 26 or newer, which their SBOM lists", () => {
     const [, version = ""] = /node(\d\S+)/.exec(shell.run("PATH= ./etcd --version", executables())) ?? [];
