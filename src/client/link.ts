@@ -24,6 +24,10 @@ export interface LinkOptions {
   readonly logsFailures?: boolean;
   /** Default `quorate`. */
   readonly userAgent?: string | undefined;
+  /** Replaces the constructor of each connection's client, to observe its calls. */
+  readonly createClient?:
+    | ((endpoint: Endpoint, ...args: ConstructorParameters<typeof GrpcClient>) => GrpcClient)
+    | undefined;
   /** Initial timeout for the dial and for the server's HTTP/2 preface; 0 = the operating system's. */
   readonly dialTimeoutMs: number;
   readonly keepaliveTimeMs: number;
@@ -179,7 +183,8 @@ export class Link {
     }
     const { clock, keepaliveTimeMs, keepaliveTimeoutMs, maxSendBytes, maxReceiveBytes } = this.#options;
     const { pingsWithoutCalls = false, userAgent } = this.#options;
-    const client = new GrpcClient(connection, {
+    const { createClient = (_, ...args) => new GrpcClient(...args) } = this.#options;
+    const client = createClient(this.#endpoint, connection, {
       clock,
       authority: this.#endpoint.authority,
       isSecure: this.#tls !== undefined,

@@ -51,6 +51,7 @@ export interface Context {
     endpoints?: readonly string[],
     logger?: string | false,
     other?: Pick<Client, "token">,
+    createClient?: ClientOptions["createClient"],
   ) => Promise<Client>;
 }
 
@@ -97,14 +98,22 @@ export async function openContext(invocation: Invocation, options: ContextOption
   const printer = createPrinter(terminal, { format, hex: flags.bool("hex") });
   const timeoutMs = flags.duration("command-timeout");
   const failoverTimeoutMs = options.retriesForever === true || timeoutMs <= 0 ? undefined : timeoutMs;
-  const connect: Context["connect"] = (targets = endpoints, logger, other) => {
+  const connect: Context["connect"] = (targets = endpoints, logger, other, createClient) => {
     const log = clientLog(
       options.isQuiet === true || logger === false ? nullSink : terminal.error,
       logger || undefined,
     );
     const auth = other === undefined ? { credentials, token } : { token: other.token };
     const { userAgent } = options;
-    return openClient(invocation, { endpoints: targets, security, ...auth, failoverTimeoutMs, log, userAgent });
+    return openClient(invocation, {
+      endpoints: targets,
+      security,
+      ...auth,
+      failoverTimeoutMs,
+      log,
+      userAgent,
+      createClient,
+    });
   };
   return {
     printer,
@@ -160,7 +169,7 @@ async function openClient(
   { flags, connectionSupport }: Invocation,
   options: Pick<
     ClientOptions,
-    "endpoints" | "security" | "credentials" | "token" | "failoverTimeoutMs" | "log" | "userAgent"
+    "endpoints" | "security" | "credentials" | "token" | "failoverTimeoutMs" | "log" | "userAgent" | "createClient"
   >,
 ): Promise<Client> {
   try {

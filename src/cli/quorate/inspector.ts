@@ -1,7 +1,9 @@
 /** Connects the diagnosis library to the cluster that the connection flags name. */
 import type { Client } from "../../client/tools/client.ts";
 import { parseEndpoint } from "../../client/endpoint.ts";
+import type { ClusterAccess } from "../../tools/diagnosis/connections.ts";
 import { Inspector } from "../../tools/diagnosis/inspector.ts";
+import type { OwnRequests } from "../../tools/diagnosis/own-requests.ts";
 import { servedExpiry } from "../../platform/node/certificate-expiry.ts";
 import { NodeClock } from "../../platform/node/clock.ts";
 import type { Context } from "../etcdctl/connect.ts";
@@ -10,11 +12,11 @@ import { shellOf } from "./doctor/shell.ts";
 
 const defaultTimeoutMs = 5_000;
 
-export function openInspector(context: Context): Inspector {
+export function openInspector(context: Context, own?: OwnRequests): Inspector {
   const { endpoints, security, connect } = context;
   const timeoutMs = context.timeoutMs > 0 ? context.timeoutMs : defaultTimeoutMs;
   let login: Client | undefined;
-  return new Inspector({
+  const access: ClusterAccess = {
     endpoints,
     timeoutMs,
     clock: new NodeClock(),
@@ -32,5 +34,6 @@ export function openInspector(context: Context): Inspector {
       if (problem !== undefined || !isSecure(context, endpoint)) return undefined;
       return servedExpiry(address, { ...security, serverName: security?.serverName ?? serverName, timeoutMs });
     },
-  });
+  };
+  return new Inspector(access, own);
 }

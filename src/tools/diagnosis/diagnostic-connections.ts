@@ -72,6 +72,11 @@ export class DiagnosticConnections extends Connections {
     return [...this.#endpoints.values()].filter((traffic) => traffic.memberId === memberId);
   }
 
+  /** The endpoints at which a member has responded. */
+  endpointsOf(memberId: string): string[] {
+    return [...this.#endpoints].flatMap(([endpoint, traffic]) => (traffic.memberId === memberId ? endpoint : []));
+  }
+
   #trafficOf(endpoint: string): EndpointTraffic {
     const known = this.#endpoints.get(endpoint);
     const traffic = known ?? { memberId: undefined, methods: new Map(), receivedBytes: 0, sentBytes: 0 };

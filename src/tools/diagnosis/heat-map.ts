@@ -38,7 +38,7 @@ export function mergeHeat(reported: readonly HeatMinute[]): PrefixHeatMap {
       add(rows.get(prefix.base64)!, column, row.totals);
     }
   }
-  const weighed = [...rows.values()].map((row) => ({ row, weight: sum(row.requests) + sum(row.bytes) / 1024 }));
+  const weighed = [...rows.values()].map((row) => ({ row, weight: weightOf(row) }));
   const top = weighed
     .sort((one, other) => other.weight - one.weight)
     .slice(0, rowsMax)
@@ -48,6 +48,10 @@ export function mergeHeat(reported: readonly HeatMinute[]): PrefixHeatMap {
     rest.bytes[column] -= sum(top.map(({ bytes }) => bytes[column]));
   }
   return { minutes, rows: sum(rest.requests) + sum(rest.bytes) > 0 ? [...top, rest] : top };
+}
+
+export function weightOf({ requests, bytes }: PrefixHeatMap["rows"][number]): number {
+  return sum(requests) + sum(bytes) / 1024;
 }
 
 function add(row: Row, column: number, totals: Totals | undefined): void {

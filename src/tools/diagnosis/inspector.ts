@@ -12,6 +12,7 @@ import { DiagnosticConnections } from "./diagnostic-connections.ts";
 import { mergeHeat } from "./heat-map.ts";
 import { KubernetesDetector } from "./kubernetes-detector.ts";
 import { type LoadSelection, type MemberLoad, mergeLoad } from "./load.ts";
+import { loadRowsMax, withoutAgent } from "./load-difference.ts";
 import { differingMemberLists } from "./member-lists.ts";
 import { Metrics } from "../../base/metrics-reader.ts";
 import {
@@ -22,6 +23,7 @@ import {
   positionOf,
   summarize,
 } from "./observation.ts";
+import type { OwnRequests } from "./own-requests.ts";
 import { probeQuorum } from "./quorum-probe.ts";
 import { Scraper } from "./scraper.ts";
 import { ServedCertificates } from "./served-certificates.ts";
@@ -30,7 +32,7 @@ import { readMemberSpace, type MemberSpace } from "./space.ts";
 import { type HealthOptions, StatisticsCache } from "./statistics-cache.ts";
 import { accessLimitations, callStatistics, statisticsMethods } from "./statistics-methods.ts";
 import { type SurveyedMember, Surveyor } from "./survey.ts";
-import { printableEndpoint } from "./text.ts";
+import { counted, printableEndpoint } from "./text.ts";
 import { Timeline } from "./timeline.ts";
 import type {
   Diagnosis,
@@ -63,15 +65,21 @@ export class Inspector {
   readonly #scraper: Scraper;
   readonly #served: ServedCertificates;
   readonly #kubernetes: KubernetesDetector;
+  readonly #own: OwnRequests | undefined;
   /** Oldest first. */
   #states: (Omit<EarlierState, "ageMs"> & { readonly monotonicMs: number })[] = [];
 
-  constructor(access: ClusterAccess) {
+  /** @param own - the caller's other requests, which {@link load} and {@link heatMap} leave out. */
+  constructor(access: ClusterAccess, own?: OwnRequests) {
+    this.#own = own;
     this.#access = access;
     this.#connections = new DiagnosticConnections(access);
     this.#cache = new StatisticsCache(this.#connections);
     this.#surveyor = new Surveyor(this.#connections);
-    this.#scraper = new Scraper(access, (id) => this.#connections.trafficTo(id));
+    this.#scraper = new Scraper(access, (id) => [
+      ...this.#connections.trafficTo(id),
+      ...this.#connections.endpointsOf(id).flatMap((endpoint) => own?.trafficTo(endpoint) ?? []),
+    ]);
     this.#served = new ServedCertificates(access);
     this.#kubernetes = new KubernetesDetector(this.#connections);
   }
@@ -115,8 +123,18 @@ export class Inspector {
   async load(options: WindowOption & Partial<LoadSelection> = {}): Promise<LoadReport> {
     const { windowSeconds = loadWindowSeconds, limit = 20, order = "time" } = options;
     const { members } = await this.#surveyor.survey();
-    const loads = await Promise.all(members.map((member) => this.#loadOf(member, windowSeconds, { limit, order })));
-    return mergeLoad(loads, this.#access.clock.now(), { limit, order });
+    const own = this.#own;
+    const wanted = { limit: own === undefined ? limit : loadRowsMax / rowsPerReportedRow, order };
+    const loads = await Promise.all(members.map((member) => this.#loadOf(member, windowSeconds, wanted)));
+    const merge = (parts: readonly MemberLoad[]) => mergeLoad(parts, this.#access.clock.now(), { limit, order });
+    if (own === undefined) return merge(loads);
+    const report = merge(
+      loads.map((load) => ({ ...load, response: load.response && withoutAgent(load.response, own.userAgent) })),
+    );
+    // Any client can claim the user agent, so the report states what it omits.
+    const omitted = merge(loads).total.requests - report.total.requests;
+    const note = `Not counted: ${counted(omitted, "request")} with the user agent ${own.userAgent}.`;
+    return omitted < 1 ? report : { ...report, limitations: [...report.limitations, note] };
   }
 
   async history(): Promise<History> {
@@ -146,7 +164,12 @@ export class Inspector {
   async heatMap(): Promise<PrefixHeatMap> {
     const { members } = await this.#surveyor.survey();
     this.#cache.retain(members);
-    return mergeHeat((await Promise.all(members.map((member) => this.#cache.heat(member)))).flat());
+    const reported = await Promise.all(members.map((member) => this.#cache.heat(member)));
+    const endpoints = members.flatMap(({ id }, at) =>
+      reported[at].length > 0 ? this.#connections.endpointsOf(id) : [],
+    );
+    const heatMap = mergeHeat(reported.flat());
+    return this.#own?.subtractFrom(heatMap, endpoints) ?? heatMap;
   }
 
   /** The events that the observations so far have found, newest first. */
