@@ -104,7 +104,7 @@ test("Load and Space show who reads and what is stored, and lead to the keys", a
   await shows(page, "20 keys");
   await navigate(page, "keys?key=/shared/motd");
   await shows(page, "second message");
-  expect(await page.getByRole("button", { name: /Edit|Delete|New key/ }).count()).toBe(0);
+  expect(await page.getByRole("button", { name: /^(Edit|Delete|New key)$/ }).count()).toBe(0);
 });
 
 test("the Overview shows a restorable window, a console that hangs, and isolated samples", async () => {
@@ -232,5 +232,7 @@ test("every screen works against upstream etcd, and reports what is unavailable"
   expect(await region(page, "Top clients").count()).toBe(0);
   await navigate(page, "space");
   await shows(page, "Key counts are shown instead");
+  await shows(region(page, "Key count by prefix"), "Share of key count");
   await shows(page.locator(".treemap"), "30 keys");
+  await expectAccessible(page);
 });

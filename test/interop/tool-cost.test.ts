@@ -3,11 +3,13 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import type { Client } from "../../src/client/tools/client.ts";
+import { listDeletedKeys } from "../../src/tools/console/server/deleted-keys.ts";
 import { awaitChange } from "../../src/tools/console/server/key-changes.ts";
 import { listKeys } from "../../src/tools/console/server/key-listing.ts";
 import { readDiff, readHistory, readValue } from "../../src/tools/console/server/key-values.ts";
 import { Reader } from "../../src/tools/console/server/reader.ts";
 import { countKeys } from "../../src/tools/diagnosis/count-keys.ts";
+import { plainShell } from "../../src/tools/diagnosis/shell.ts";
 import { ClusterHistory } from "../../src/tools/history/cluster-history.ts";
 import { prefixRange } from "../../src/tools/history/history.ts";
 import { readKeyHistory } from "../../src/tools/history/key-history.ts";
@@ -136,6 +138,16 @@ for (const release of releases) {
         before = next;
       }
       expect(found).toEqual(changes["recreated"].slice(1));
+    });
+
+    test("the console finds a deleted key without a watch", async () => {
+      using open = vi.spyOn(client, "open");
+      const page = await listDeletedKeys(await reader(), { prefix: "d", from: "" }, undefined, plainShell);
+      expect(page).toMatchObject({
+        keys: [{ name: { id: "deleted" }, revision: changes["deleted"][0] }],
+        resolution: 1,
+      });
+      expect(open).not.toHaveBeenCalled();
     });
 
     test("get --limit reads no further values", async () => {

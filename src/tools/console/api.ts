@@ -2,8 +2,10 @@
 import type { LimitsReport } from "../diagnosis/quota-types.ts";
 import type {
   Diagnosis,
+  Finding,
   LoadOrder,
   LoadReport,
+  MemberSummary,
   MetricsHistory,
   PrefixHeatMap,
   TimelineEvent,
@@ -13,12 +15,17 @@ import type {
 export interface Api {
   session: [object, Session];
   diagnosis: [object, Diagnosis & { timeline: readonly TimelineEvent[] }];
+  member: [{ id: string }, MemberDetail];
+  users: [{ from: string }, AccountPage<User>];
+  roles: [{ from: string }, AccountPage<Role>];
   metrics: [{ seconds: number }, MetricsHistory];
   heat: [object, PrefixHeatMap];
   backups: [object, BackupStatus];
   load: [{ windowSeconds: number; order: LoadOrder }, LoadReport];
   space: [object, { members: readonly Space[]; limitsDifferences: readonly string[] }];
   list: [ListRequest, Listing];
+  deleted: [{ prefix: ByteString; from: ByteString }, DeletedKeys];
+  lastValue: [{ key: ByteString; deletedAt: number }, Value];
   change: [{ prefix: ByteString; revision: number }, object];
   key: [{ key: ByteString }, KeyState];
   value: [VersionRequest & { isRaw: boolean }, Value];
@@ -55,6 +62,8 @@ export interface Session {
   readonly endpoints: readonly string[];
   readonly user: string | undefined;
   readonly allowsWrites: boolean;
+  /** The path of the file that the console shows instead of a cluster. The API then has only `session` and `space`. */
+  readonly snapshot?: string;
 }
 
 /** Bytes as a string with one character, up to U+00FF, per byte. */
@@ -95,6 +104,28 @@ export interface Listing {
   readonly isFiltered: boolean;
   /** Whether it was read without a quorum. */
   readonly isStale: boolean;
+}
+
+export interface DeletedKeys {
+  /** In key order. May be empty also when there is a `next`. */
+  readonly keys: readonly DeletedKey[];
+  readonly next: ByteString | undefined;
+  /** 0 if the cluster was never compacted. */
+  readonly compactRevision: number;
+  /** Every key that existed for at least this many revisions was found. 1: none is missing. */
+  readonly resolution: number;
+  /** Whether the user's roles cover only a part of the prefix. */
+  readonly isFiltered: boolean;
+  /** Restores the latest deletion under the prefix. Undefined if `quorate undelete` cannot take the prefix. */
+  readonly command: string | undefined;
+}
+
+export interface DeletedKey {
+  readonly name: Name;
+  /** The revision that deleted it. */
+  readonly revision: number;
+  /** Undefined if the key cannot be an argument. */
+  readonly command: string | undefined;
 }
 
 export interface KeyState {
@@ -213,6 +244,8 @@ export interface SpacePart extends SpaceUsage {
 
 export interface Space {
   readonly endpoint: string;
+  /** Set for a file. `compactRevision` is 0 if there was no compaction. */
+  readonly snapshot: { readonly revision: number; readonly compactRevision: number } | undefined;
   readonly fileBytes: number;
   readonly freeBytes: number;
   readonly quotaBytes: number | undefined;
@@ -231,6 +264,48 @@ export interface Space {
   readonly largestKeys: readonly (SpaceUsage & { readonly name: Name })[];
   readonly mostRevisedKeys: readonly (SpaceUsage & { readonly name: Name; readonly oldRevisions: number })[];
 }
+
+export interface MemberDetail extends MemberSummary {
+  readonly at: number;
+  readonly clusterId: string | undefined;
+  readonly clientUrls: readonly string[];
+  readonly peerUrls: readonly string[];
+  readonly usesTls: boolean;
+  /** Earliest expiry first. */
+  readonly certificates: readonly { readonly use: string; readonly subject: string; readonly notAfter: number }[];
+  /** Whether the member listed its certificates. Otherwise they are only those that handshakes have shown. */
+  readonly reportsCertificates: boolean;
+  /** Of all members, because any alarm restricts the whole cluster. Undefined if no member reports them. */
+  readonly alarms: readonly { readonly type: string; readonly member: string; readonly isOwn: boolean }[] | undefined;
+  readonly findings: readonly Finding[];
+}
+
+export interface AccountPage<Account> {
+  readonly isAuthEnabled: boolean;
+  /** Whether the console's user may see only their own account and roles. */
+  readonly isFiltered: boolean;
+  /** By name. */
+  readonly accounts: readonly Account[];
+  readonly total: number;
+  readonly next: string | undefined;
+}
+
+/** The names are printable. Overlapping and adjacent ranges are merged. */
+export interface Role {
+  readonly name: string;
+  readonly reads: readonly PermittedRange[];
+  readonly writes: readonly PermittedRange[];
+}
+
+/** With the ranges of all their roles. */
+export interface User extends Role {
+  readonly roles: readonly string[];
+}
+
+export type PermittedRange =
+  | { readonly type: "all" }
+  | { readonly type: "key" | "prefix" | "from"; readonly start: Name }
+  | { readonly type: "range"; readonly start: Name; readonly end: Name };
 
 /** Instants are milliseconds since 1970; 0 means never. */
 export interface BackupStatus {

@@ -26,6 +26,8 @@ export interface SurveyedMember {
   readonly endpoint: string | undefined;
   /** Empty if the member list is not available. */
   readonly peerUrls: readonly string[];
+  /** As advertised. Absent if the member list is not available. */
+  readonly clientUrls?: readonly string[];
   readonly isLearner: boolean;
   /** A gRPC proxy stands for the members if the user gave no other endpoint. Its status is any member's. */
   readonly isProxy?: boolean;
@@ -212,7 +214,7 @@ async function surveyListedMember(
   contact: (endpoint: string) => Promise<Contact>,
 ): Promise<SurveyedMember> {
   const id = formatId(ID);
-  const known = { id, name: name === "" ? id : printableText(name), peerUrls, isLearner };
+  const known = { id, name: name === "" ? id : printableText(name), peerUrls, clientUrls: clientURLs, isLearner };
   if (clientURLs.length === 0)
     return { ...known, endpoint: undefined, status: undefined, error: "it has never started" };
   const reach = async (endpoint: string): Promise<Contact> => {

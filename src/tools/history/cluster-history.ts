@@ -6,7 +6,7 @@ import { type RangeScan, scanRange } from "../../client/tools/range-scan.ts";
 import { Watches } from "../../client/tools/watches.ts";
 import type { Timer } from "../../platform/clock.ts";
 import { Code, reasons } from "../../wire/errors.ts";
-import type { WatchResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
+import { WatchCreateRequest_FilterType, type WatchResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { Event_EventType, type KeyValue } from "../../wire/gen/mvccpb/kv.ts";
 import type { Change, History, KeyRange, ReadOptions } from "./history.ts";
 
@@ -16,6 +16,8 @@ const keysPerPage = 10_000;
 const progressIntervalMs = 50;
 /** A member sends nothing while it scans history that holds no matching event. */
 const silenceMsMin = 60_000;
+
+type Selection = Partial<KeyRange> & { readonly filters?: WatchCreateRequest_FilterType[] };
 
 export class ClusterHistory implements History {
   readonly oldest: bigint;
@@ -86,8 +88,17 @@ export class ClusterHistory implements History {
 
   /** Upstream etcd decodes the history of all keys from `after` to its current revision for this, and applies no write meanwhile. */
   async replay(range: KeyRange, after: bigint, until: bigint, visit: (change: Change) => void): Promise<void> {
+    await this.#watch(range, after, until, visit);
+  }
+
+  /** Like {@link replay}, but the member sends no values. */
+  async replayDeletions(range: KeyRange, after: bigint, until: bigint, visit: (change: Change) => void): Promise<void> {
+    await this.#watch({ ...range, filters: [WatchCreateRequest_FilterType.NOPUT] }, after, until, visit);
+  }
+
+  async #watch(selection: Selection, after: bigint, until: bigint, visit: (change: Change) => void): Promise<void> {
     if (after >= until) return;
-    await watchUntil(this.#client, { ...range, startRevision: after + 1n }, this.#timeoutMs, (response) => {
+    await watchUntil(this.#client, { ...selection, startRevision: after + 1n }, this.#timeoutMs, (response) => {
       if (response.canceled) return false;
       for (const { type, kv } of response.events) {
         if (kv === undefined || kv.modRevision > until) break;
@@ -105,7 +116,7 @@ export function isCompacted(error: unknown): boolean {
 /** Watches until `isDone` returns true for a response, which may be a progress notification or the cancellation. */
 async function watchUntil(
   client: Client,
-  request: Partial<KeyRange> & { readonly startRevision: bigint },
+  request: Selection & { readonly startRevision: bigint },
   timeoutMs: number,
   isDone: (response: WatchResponse) => boolean,
 ): Promise<void> {

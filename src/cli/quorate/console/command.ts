@@ -1,18 +1,20 @@
 /** `quorate console`: flags and help. The server and the page's assets are loaded only when it runs. */
 import type { Command } from "../../shared/command.ts";
+import { snapshotFlags } from "../snapshot-flags.ts";
 
 export const consoleCommand: Command = {
   name: "console",
   summary: "Serves a web console for the cluster's health, keys, load and space, and prints its URL",
   description:
     "Serves a web console until it is interrupted. The console acts with the credentials of the connection flags, " +
-    "so the printed URL contains a random access token. It is read-only unless --allow-writes is given.",
+    "so the printed URL contains a random access token. It is read-only unless --allow-writes is given. " +
+    "With --snapshot it needs no cluster, and shows what fills that file.",
   exitCodes: {
     0: "The console was interrupted.",
-    1: "The --listen address cannot be used.",
+    1: "The --listen address cannot be used, or the snapshot cannot be read.",
     2: "Authentication failed, or this node's certificates cannot be read.",
   },
-  example: "  quorate console --endpoints=127.0.0.1:2379",
+  example: "  quorate console --endpoints=127.0.0.1:2379\n  quorate console --snapshot backup.db",
   flags: [
     {
       name: "allow-writes",
@@ -34,6 +36,7 @@ export const consoleCommand: Command = {
       completes: "file",
     },
     { name: "listen-key", type: "string", initial: "", usage: "key file of --listen-cert", completes: "file" },
+    ...snapshotFlags,
   ],
   run: async (invocation) => (await import("./run.ts")).runConsole(invocation),
 };

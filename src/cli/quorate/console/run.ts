@@ -5,32 +5,29 @@ import type { Client } from "../../../client/tools/client.ts";
 import { apiErrorOf } from "../../../tools/console/server/api-error.ts";
 import { loadAssets } from "../../../tools/console/server/assets.ts";
 import type { Connection } from "../../../tools/console/server/connection.ts";
-import { createHandlers } from "../../../tools/console/server/handlers.ts";
-import { listen } from "../../../tools/console/server/http-server.ts";
+import { createHandlers, createSnapshotHandlers, spacePrefixes } from "../../../tools/console/server/handlers.ts";
+import { type Handler, listen } from "../../../tools/console/server/http-server.ts";
+import { OwnRequests } from "../../../tools/diagnosis/own-requests.ts";
 import { readKeyPair } from "../../../platform/node/certificate-files.ts";
+import { NodeClock } from "../../../platform/node/clock.ts";
 import { type Context, openContext } from "../../etcdctl/connect.ts";
 import { aborted, untilSignal } from "../../etcdctl/until-signal.ts";
 import type { Invocation } from "../../shared/command.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
 import type { FlagSet } from "../../shared/flags.ts";
+import { shellOf } from "../doctor/shell.ts";
 import { openInspector } from "../inspector.ts";
 import { wantsJson } from "../output-format.ts";
+import { measureSnapshotFile } from "../space/snapshot.ts";
 import { listenOptions } from "./listen-options.ts";
 
 export async function runConsole(invocation: Invocation): Promise<void> {
   const { args, flags, terminal } = invocation;
   if (args.length > 0) throw badArguments("console takes no arguments");
   const address = listenOptions(flags);
-  const context = await openContext(invocation, { isQuiet: true, userAgent: "quorate-console" });
-  if (context.timeoutMs <= 0) throw badArguments("the console needs a positive --command-timeout");
-  const connection = connectionOf(context, flags);
-  // Wrong credentials are fatal. An unreachable cluster is not, because the console helps to diagnose it.
-  await connection.client().catch((error: unknown) => {
-    if (apiErrorOf(error).kind !== "unreachable") throw error;
-  });
   const allowsWrites = flags.bool("allow-writes");
-  const inspector = openInspector(context);
-  const site = { assets: loadAssets(), handlers: createHandlers({ connection, inspector, allowsWrites }) };
+  const { handlers, close } = await (flags.changed("snapshot") ? openSnapshot : openCluster)(invocation);
+  const site = { assets: loadAssets(), handlers };
   const server = await listen(address, site).catch((error: unknown) => {
     throw new CommandFailure(ExitCode.Error, `cannot serve on ${flags.text("listen")}: ${messageOf(error)}`);
   });
@@ -43,17 +40,45 @@ export async function runConsole(invocation: Invocation): Promise<void> {
   terminal.flush();
   await aborted(stop);
   server.close();
-  inspector.close();
+  close?.();
 }
 
-function connectionOf(context: Context, flags: FlagSet): Connection {
+interface Source {
+  readonly handlers: ReadonlyMap<string, Handler>;
+  readonly close?: () => void;
+}
+
+async function openSnapshot({ flags, terminal }: Invocation): Promise<Source> {
+  if (flags.bool("allow-writes")) throw badArguments("--snapshot and --allow-writes cannot be combined");
+  if (flags.text("snapshot") === "") throw badArguments("--snapshot must name a file");
+  const options = { limit: spacePrefixes, terminal, identityFile: flags.text("identity-file") };
+  return { handlers: createSnapshotHandlers(await measureSnapshotFile(flags.text("snapshot"), options)) };
+}
+
+async function openCluster(invocation: Invocation): Promise<Source> {
+  const { flags } = invocation;
+  if (flags.changed("identity-file")) throw badArguments("--identity-file needs --snapshot");
+  const own = new OwnRequests("quorate-console", new NodeClock());
+  const context = await openContext(invocation, { isQuiet: true, userAgent: own.userAgent });
+  if (context.timeoutMs <= 0) throw badArguments("the console needs a positive --command-timeout");
+  const connection = connectionOf(context, flags, own);
+  // Wrong credentials are fatal. An unreachable cluster is not, because the console helps to diagnose it.
+  await connection.client().catch((error: unknown) => {
+    if (apiErrorOf(error).kind !== "unreachable") throw error;
+  });
+  const inspector = openInspector(context, own);
+  const backend = { connection, inspector, shell: shellOf(context), allowsWrites: flags.bool("allow-writes") };
+  return { handlers: createHandlers(backend), close: () => inspector.close() };
+}
+
+function connectionOf(context: Context, flags: FlagSet, own: OwnRequests): Connection {
   let client: Promise<Client> | undefined;
   return {
     endpoints: context.endpoints,
     timeoutMs: context.timeoutMs,
     user: userOf(flags),
     client: () =>
-      (client ??= context.connect().catch((error: unknown) => {
+      (client ??= context.connect(undefined, undefined, undefined, own.createClient).catch((error: unknown) => {
         client = undefined;
         throw error;
       })),

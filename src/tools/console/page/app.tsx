@@ -1,6 +1,7 @@
 /** The frame around the screens: navigation, connection, theme and keyboard shortcuts. */
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { Session } from "../api.ts";
+import { AccessScreen } from "./access/access-screen.tsx";
 import { call } from "./client.ts";
 import { Badge, IconButton } from "./components/controls.tsx";
 import { Dialog } from "./components/dialog.tsx";
@@ -14,15 +15,16 @@ import { link, useRoute } from "./route.ts";
 import { SpaceScreen } from "./space/space-screen.tsx";
 import { ThemeContext, useTheme } from "./theme.ts";
 
-const screens = [
+const clusterScreens = [
   { name: "overview", title: "Overview", Screen: OverviewScreen },
   { name: "keys", title: "Keys", Screen: KeysScreen },
   { name: "load", title: "Load", Screen: LoadScreen },
   { name: "space", title: "Space", Screen: SpaceScreen },
+  { name: "access", title: "Access", Screen: AccessScreen },
 ];
+const snapshotScreens = clusterScreens.filter(({ name }) => name === "space");
 
 const shortcuts = [
-  ["1 2 3 4", "Overview, Keys, Load, Space"],
   ["/", "Search keys"],
   ["↑ ↓", "Move in a list"],
   ["Enter", "Open the folder or key"],
@@ -37,8 +39,9 @@ export function App() {
   const [showsHelp, setShowsHelp] = useState(false);
   const session = useQuery("session", (signal) => call("session", {}, signal));
   const main = useRef<HTMLElement>(null);
+  const screens = session.data?.snapshot === undefined ? clusterScreens : snapshotScreens;
   const current = screens.find(({ name }) => name === route.screen) ?? screens[0];
-  useShortcuts(() => setShowsHelp(true));
+  useShortcuts(screens, () => setShowsHelp(true));
   useEffect(() => void (document.title = `${current.title} · quorate console`), [current]);
   return (
     <ThemeContext.Provider value={theme}>
@@ -72,7 +75,10 @@ export function App() {
       {showsHelp && (
         <Dialog title="Keyboard shortcuts" isNarrow onClose={() => setShowsHelp(false)}>
           <dl class="shortcuts">
-            {shortcuts.map(([keys, action]) => (
+            {[
+              [screens.map((_, at) => at + 1).join(" "), screens.map(({ title }) => title).join(", ")],
+              ...shortcuts,
+            ].map(([keys, action]) => (
               <div key={keys}>
                 <dt>
                   {keys.split(" ").map((key) => (
@@ -89,25 +95,26 @@ export function App() {
   );
 }
 
-function SessionSummary({ endpoints, user, allowsWrites }: Session) {
+function SessionSummary({ endpoints, user, allowsWrites, snapshot }: Session) {
   return (
     <div class="session">
       <span title={endpoints.join("\n")}>
         {user !== undefined && `${user} · `}
-        {endpoints.length === 1 ? endpoints[0] : counted(endpoints.length, "endpoint")}
+        {snapshot ?? (endpoints.length === 1 ? endpoints[0] : counted(endpoints.length, "endpoint"))}
       </span>
       {allowsWrites ? <Badge tone="warning">Writes allowed</Badge> : <Badge>Read-only</Badge>}
     </div>
   );
 }
 
-function useShortcuts(showHelp: () => void): void {
+function useShortcuts(screens: readonly { name: string }[], showHelp: () => void): void {
   useEffect(() => {
     const onKeyDown = (event: KeyboardEvent): void => {
       const isTyping = event.target instanceof Element && event.target.closest("input, textarea, select") !== null;
       if (isTyping || event.ctrlKey || event.metaKey || event.altKey || document.querySelector("dialog[open]")) return;
       const search = document.querySelector<HTMLInputElement>("input[type=search]");
-      if (/^[1-4]$/.test(event.key)) location.hash = link(screens[Number(event.key) - 1].name);
+      const screen = screens.find((_, at) => event.key === `${at + 1}`);
+      if (screen !== undefined) location.hash = link(screen.name);
       else if (event.key === "?") showHelp();
       else if (event.key === "/" && search !== null) search.focus();
       else return;
@@ -115,5 +122,5 @@ function useShortcuts(showHelp: () => void): void {
     };
     addEventListener("keydown", onKeyDown);
     return () => removeEventListener("keydown", onKeyDown);
-  }, []);
+  }, [screens]);
 }

@@ -62,6 +62,11 @@ export function utf8(text: string): ByteString {
   return Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte)).join("");
 }
 
+/** The reverse of {@link utf8}. Invalid bytes become U+FFFD. */
+export function fromUtf8(bytes: ByteString): string {
+  return new TextDecoder().decode(Uint8Array.from(bytes, (byte) => byte.charCodeAt(0)));
+}
+
 export function dateTime(at: number): string {
   return new Date(at).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "long" });
 }

@@ -1,16 +1,21 @@
 /** The methods of the console's API: each validates its parameters and calls the code that does the work. */
 import type { Inspector } from "../../diagnosis/inspector.ts";
 import { limitsDifferences, limitsOfMembers } from "../../diagnosis/prefix-quotas.ts";
+import type { Shell } from "../../diagnosis/shell.ts";
+import type { MemberSpace } from "../../diagnosis/space.ts";
 import type { Api, VersionRequest, ViewOptions, WriteRequest } from "../api.ts";
+import { listRoles, listUsers } from "./accounts.ts";
 import { ApiError } from "./api-error.ts";
 import { backupStatus } from "./backups.ts";
 import type { Connection } from "./connection.ts";
+import { listDeletedKeys, readLastValue } from "./deleted-keys.ts";
 import type { Handler } from "./http-server.ts";
 import { awaitChange } from "./key-changes.ts";
 import { listKeys } from "./key-listing.ts";
 import { readDiff, readDraft, readHistory, readKeyState, readValue } from "./key-values.ts";
 import { applyWrite, previewWrite } from "./key-writes.ts";
 import { describeLease, listLeases } from "./leases.ts";
+import { memberDetail } from "./member.ts";
 import type { Parameters } from "./parameters.ts";
 import { Reader } from "./reader.ts";
 import { spaceOf } from "./space.ts";
@@ -18,17 +23,19 @@ import { spaceOf } from "./space.ts";
 const entriesMax = 200;
 const windowSecondsMax = 3_600;
 const loadRows = 10;
-const spacePrefixes = 100;
+export const spacePrefixes = 100;
 
 export interface Backend {
   readonly connection: Connection;
   readonly inspector: Inspector;
+  /** For the commands that the page offers. */
+  readonly shell: Shell;
   readonly allowsWrites: boolean;
 }
 
 type Handlers = { [Method in keyof Api]: (parameters: Parameters, signal: AbortSignal) => Promise<Api[Method][1]> };
 
-export function createHandlers({ connection, inspector, allowsWrites }: Backend): Map<string, Handler> {
+export function createHandlers({ connection, inspector, shell, allowsWrites }: Backend): Map<string, Handler> {
   const { endpoints, user } = connection;
   const reading =
     <Result>(use: (reader: Reader, parameters: Parameters) => Promise<Result>) =>
@@ -38,6 +45,9 @@ export function createHandlers({ connection, inspector, allowsWrites }: Backend)
   const handlers: Handlers = {
     session: async () => ({ endpoints, user, allowsWrites }),
     diagnosis: async () => ({ ...(await inspector.diagnose()), timeline: inspector.timeline() }),
+    member: async (p) => memberDetail(p.text("id"), await inspector.observe()),
+    users: reading((reader, p) => listUsers(reader, p.text("from", ""), user)),
+    roles: reading((reader, p) => listRoles(reader, p.text("from", ""), user)),
     metrics: (p) => inspector.metrics({ windowSeconds: clamp(p.count("seconds", windowSecondsMax), windowSecondsMax) }),
     heat: () => inspector.heatMap(),
     backups: async () => {
@@ -67,6 +77,10 @@ export function createHandlers({ connection, inspector, allowsWrites }: Backend)
       };
       return listKeys(reader, request, user);
     }),
+    deleted: reading((reader, p) =>
+      listDeletedKeys(reader, { prefix: p.bytes("prefix", ""), from: p.bytes("from", "") }, user, shell),
+    ),
+    lastValue: reading((reader, p) => readLastValue(reader, p.key(), p.count("deletedAt"))),
     change: reading(async (reader, p) => {
       await awaitChange(reader, { prefix: p.bytes("prefix"), revision: p.count("revision") }, user);
       return {};
@@ -82,6 +96,15 @@ export function createHandlers({ connection, inspector, allowsWrites }: Backend)
     write: writing(async (reader, p) => ({
       revision: await applyWrite(reader, writeRequest(p), p.flag("isConfirmed")),
     })),
+  };
+  return new Map(Object.entries(handlers));
+}
+
+/** For a file that has been measured. */
+export function createSnapshotHandlers(file: MemberSpace): Map<string, Handler> {
+  const handlers: Pick<Handlers, "session" | "space"> = {
+    session: async () => ({ endpoints: [], user: undefined, allowsWrites: false, snapshot: file.endpoint }),
+    space: async () => ({ members: [spaceOf(file)], limitsDifferences: [] }),
   };
   return new Map(Object.entries(handlers));
 }

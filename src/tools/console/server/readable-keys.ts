@@ -1,5 +1,4 @@
 /** The keys of a range that the console's user may read. etcd rejects a range unless all of it is permitted. */
-import { methods } from "../../../client/methods.ts";
 import {
   atOneRevision,
   type RangeScan,
@@ -7,9 +6,9 @@ import {
   scanRange,
   type SendRange,
 } from "../../../client/tools/range-scan.ts";
-import { Permission_Type } from "../../../wire/gen/authpb/auth.ts";
 import { apiErrorOf } from "./api-error.ts";
-import { intersect, type KeyRange, mergeRanges, rangeFields, rangeOf, toByteString } from "./byte-string.ts";
+import { intersect, type KeyRange, mergeRanges, rangeFields, toByteString } from "./byte-string.ts";
+import { grantsOf, rolesOf } from "./grants.ts";
 import type { Reader } from "./reader.ts";
 
 export class ReadableKeys {
@@ -71,13 +70,8 @@ function idOf({ key, rangeEnd }: ReturnType<typeof rangeFields>): string {
   return JSON.stringify([key, rangeEnd].map(toByteString));
 }
 
-/** Every user may read their own account and roles. */
-async function grantedRanges({ client, options }: Reader, user: string): Promise<KeyRange[]> {
-  const ranges: KeyRange[] = [];
-  for (const role of (await client.call(methods.userGet, { name: user }, options)).roles) {
-    for (const { permType, key, rangeEnd } of (await client.call(methods.roleGet, { role }, options)).perm) {
-      if (permType !== Permission_Type.WRITE) ranges.push(rangeOf(toByteString(key), toByteString(rangeEnd)));
-    }
-  }
-  return mergeRanges(ranges);
+async function grantedRanges(reader: Reader, user: string): Promise<KeyRange[]> {
+  const grants = [];
+  for (const role of await rolesOf(reader, user)) grants.push(await grantsOf(reader, role));
+  return mergeRanges(grants.flatMap((each) => each?.reads ?? []));
 }

@@ -8,7 +8,7 @@ import { nameOf, toByteString } from "./byte-string.ts";
 
 const keysShown = 10;
 
-export function spaceOf({ endpoint, status, quotaBytes, usage, counts, summary }: MemberSpace): Space {
+export function spaceOf({ endpoint, snapshot, status, quotaBytes, usage, counts, summary }: MemberSpace): Space {
   const total = usage === undefined ? countOnly(counts?.keys ?? 0) : usageOf(usage.total);
   const prefixes =
     usage?.prefixes.map(({ prefix, isKey, rows, bytesPerMinute }) => ({
@@ -20,6 +20,7 @@ export function spaceOf({ endpoint, status, quotaBytes, usage, counts, summary }
     [];
   return {
     endpoint,
+    snapshot,
     fileBytes: Number(status.dbSize),
     freeBytes: Number(status.dbSize - status.dbSizeInUse),
     quotaBytes: quotaBytes === Infinity ? undefined : quotaBytes,

@@ -140,7 +140,7 @@ function describeUse({ use, subject, notAfter, note }: CertificateUse): string {
 }
 
 /** What the member reports as loaded, or else what a handshake has shown; and the files, where they differ. */
-function certificatesOf({ host, health, servedCertificates }: ObservedMember): CertificateUse[] {
+export function certificatesOf({ host, health, servedCertificates }: ObservedMember): CertificateUse[] {
   const inUse: CertificateUse[] = host
     ? host.certificates.flatMap(({ use, path, loaded }) => (loaded ? [{ use: `--${use}`, path, ...loaded }] : []))
     : servedCertificates.map((served) => ({ ...served, path: undefined }));

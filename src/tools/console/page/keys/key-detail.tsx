@@ -138,7 +138,7 @@ function Metadata({ createRevision, modRevision, version, leaseId, lease }: NonN
   );
 }
 
-function ValueView({ value, isRaw }: { value: Value | null; isRaw: boolean }) {
+export function ValueView({ value, isRaw }: { value: Value | null; isRaw: boolean }) {
   if (value === null) {
     return (
       <State icon="file" title="The key does not exist">

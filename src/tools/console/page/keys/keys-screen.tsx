@@ -1,9 +1,10 @@
-/** The key browser: the tree or the leases on the left, and the selected key or lease on the right. */
+/** The key browser: the tree, the deleted keys or the leases on the left, and the selected key or lease on the right. */
 import { useState } from "preact/hooks";
 import type { Session } from "../../api.ts";
 import { Choice, Toggle } from "../components/controls.tsx";
 import { State } from "../components/states.tsx";
 import { keyLink, link } from "../route.ts";
+import { DeletedKeys } from "./deleted-keys.tsx";
 import { KeyDetail } from "./key-detail.tsx";
 import { KeyTree } from "./key-tree.tsx";
 import { LeaseList, LeaseView } from "./leases.tsx";
@@ -11,6 +12,7 @@ import { WriteDialog } from "./write-dialog.tsx";
 
 const views = [
   ["", "Keys"],
+  ["deleted", "Deleted"],
   ["leases", "Leases"],
 ] as const;
 
@@ -22,16 +24,20 @@ export function KeysScreen({ session, parameters }: { session: Session; paramete
   const [writes, setWrites] = useState(0);
   const onWritten = (): void => setWrites((count) => count + 1);
   const freshness = { isLive, writes };
+  const choice = (
+    <Choice
+      label="View"
+      options={views}
+      value={view}
+      onChange={(next) => (location.hash = link("keys", { view: next, prefix }))}
+    />
+  );
+  if (view === "deleted") return <DeletedKeys head={choice} prefix={prefix} selected={key} />;
   return (
     <div class="browser">
       <section class="card pane" aria-label="Key browser">
         <div class="card-head">
-          <Choice
-            label="View"
-            options={views}
-            value={view}
-            onChange={(next) => (location.hash = link("keys", { view: next }))}
-          />
+          {choice}
           <div class="actions">
             <Toggle label="Live" isOn={isLive} onChange={setLive} />
             {session.allowsWrites && <button onClick={() => setCreating(true)}>New key</button>}

@@ -1,20 +1,28 @@
 /** The Overview screen: findings first, then members, the timeline, charts and backups. */
 import type { Diagnosis, MemberSummary } from "../../../diagnosis/types.ts";
 import { call } from "../client.ts";
-import { Badge, Card, QuotaBar } from "../components/controls.tsx";
+import { Card } from "../components/controls.tsx";
 import { Icon } from "../components/icon.tsx";
 import { Limitations, Loaded, toneIcons } from "../components/states.tsx";
 import { type Column, Table } from "../components/table.tsx";
-import { clockTime, cores, count, counted, duration, size, unknown } from "../format.ts";
+import { clockTime, cores, count, counted, duration } from "../format.ts";
 import { useQuery } from "../query.ts";
+import { link } from "../route.ts";
 import { Backups } from "./backups.tsx";
 import { Charts } from "./charts.tsx";
 import { FindingView } from "./finding.tsx";
+import { Database, Memory, Role, Server } from "./member-cells.tsx";
+import { MemberPage } from "./member-page.tsx";
 import { Timeline } from "./timeline.tsx";
 
 const refreshMs = 5_000;
 
-export function OverviewScreen() {
+export function OverviewScreen({ parameters }: { parameters: URLSearchParams }) {
+  const id = parameters.get("member");
+  return id === null ? <Cluster /> : <MemberPage id={id} refreshMs={refreshMs} />;
+}
+
+function Cluster() {
   const query = useQuery("diagnosis", (signal) => call("diagnosis", {}, signal), { refresh: refreshMs });
   return (
     <Loaded query={query}>
@@ -102,49 +110,10 @@ function memberColumns(now: number): Column<MemberSummary>[] {
 function Name({ name, id, endpoint }: MemberSummary) {
   return (
     <span class="two-lines">
-      <strong title={id}>{name}</strong> <span class="mono muted">{endpoint ?? "not started"}</span>
-    </span>
-  );
-}
-
-function Role({ role, isReachable, error }: MemberSummary) {
-  return (
-    <span title={error}>
-      {isReachable ? (
-        <Badge tone={role === "leader" ? "info" : "neutral"}>{role}</Badge>
-      ) : (
-        <Badge tone="critical">unreachable</Badge>
-      )}
-    </span>
-  );
-}
-
-function Server({ product, quorateVersion, version = "" }: MemberSummary) {
-  if (product !== "quorate") return `${product ?? ""} ${version}`.trim() || unknown;
-  return (
-    <span class="two-lines">
-      quorate {quorateVersion} {version && <span class="muted">etcd API {version}</span>}
-    </span>
-  );
-}
-
-function Memory({ residentBytes, anonymousBytes, memoryLimitBytes }: MemberSummary) {
-  if (residentBytes === undefined || memoryLimitBytes === undefined) return size(residentBytes);
-  return (
-    <span class="two-lines" title={`${size(residentBytes)} resident, including file pages that the kernel can reclaim`}>
-      {size(anonymousBytes ?? residentBytes)} <span class="muted">of {size(memoryLimitBytes)}</span>
-    </span>
-  );
-}
-
-function Database({ dbBytes, quotaBytes }: MemberSummary) {
-  if (dbBytes === undefined || quotaBytes === undefined) return size(dbBytes);
-  return (
-    <span class="with-bar">
-      <span>
-        {size(dbBytes)} <span class="muted">of {size(quotaBytes)}</span>
-      </span>
-      <QuotaBar share={dbBytes / quotaBytes} colour="series-1" />
+      <a href={link("overview", { member: id || name })} title={id}>
+        <strong>{name}</strong>
+      </a>{" "}
+      <span class="mono muted">{endpoint ?? "not started"}</span>
     </span>
   );
 }

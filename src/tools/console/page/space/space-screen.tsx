@@ -10,7 +10,6 @@ import { Loaded, Notice, State } from "../components/states.tsx";
 import { type Column, Table } from "../components/table.tsx";
 import { clockTime, count, counted, growth, percent, size } from "../format.ts";
 import { useQuery } from "../query.ts";
-import { keyLink } from "../route.ts";
 import { LimitsDifferences, Quotas } from "./quotas.tsx";
 import { bytesOf, partLink, partName, Treemap } from "./treemap.tsx";
 
@@ -33,20 +32,29 @@ export function SpaceScreen() {
     <Loaded query={query}>
       {({ at, limitsDifferences }) => (
         <>
-          <div class="controls">
-            <label class="muted" for="member">
-              Member
-            </label>
-            <select id="member" value={member.endpoint} onChange={(event) => setEndpoint(event.currentTarget.value)}>
-              {members.map((each) => (
-                <option key={each.endpoint}>{each.endpoint}</option>
-              ))}
-            </select>
-            <div class="actions">
-              <span class="muted">Measured at {clockTime(at)}</span>
-              <button onClick={() => setLoads(loads + 1)}>Refresh</button>
+          {member.snapshot ? (
+            <p class="muted">
+              Snapshot at revision {member.snapshot.revision},{" "}
+              {member.snapshot.compactRevision === 0
+                ? "never compacted"
+                : `compacted at revision ${member.snapshot.compactRevision}`}
+            </p>
+          ) : (
+            <div class="controls">
+              <label class="muted" for="member">
+                Member
+              </label>
+              <select id="member" value={member.endpoint} onChange={(event) => setEndpoint(event.currentTarget.value)}>
+                {members.map((each) => (
+                  <option key={each.endpoint}>{each.endpoint}</option>
+                ))}
+              </select>
+              <div class="actions">
+                <span class="muted">Measured at {clockTime(at)}</span>
+                <button onClick={() => setLoads(loads + 1)}>Refresh</button>
+              </div>
             </div>
-          </div>
+          )}
           <LimitsDifferences lines={limitsDifferences} />
           <MemberSpace {...member} />
         </>
@@ -70,17 +78,22 @@ function MemberSpace(space: Space) {
       {!hasSizes && (
         <Notice tone="neutral">
           This member reports neither sizes by prefix nor growth, as is usual for upstream etcd. Key counts are shown
-          instead.
+          instead, and a few large keys can fill the database. For bytes, save a snapshot and open it with quorate
+          console --snapshot FILE.
         </Notice>
       )}
       <Figures items={figuresOf(space)} />
       <Quotas limits={space.limits} />
-      <Card title={hasSizes ? "Space by prefix" : "Keys by prefix"} actions={hasSizes && <Legend items={legend} />}>
+      <Card
+        title={hasSizes ? "Space by prefix" : "Key count by prefix"}
+        hint={hasSizes ? undefined : "Tiles show the number of keys, not their size"}
+        actions={hasSizes && <Legend items={legend} />}
+      >
         {parts.length === 0 ? (
           <State icon="folder" title="The database has no keys" />
         ) : (
           <>
-            <Treemap parts={parts} hasSizes={hasSizes} />
+            <Treemap {...space} />
             <Table label="Prefixes" rows={parts} columns={partColumns(space)} empty="" />
           </>
         )}
@@ -91,7 +104,7 @@ function MemberSpace(space: Space) {
             <Table
               label="Largest keys"
               rows={space.largestKeys}
-              columns={[keyColumn, { title: "Size", kind: "number", cell: (key) => size(key.liveBytes) }]}
+              columns={[keyColumn(space), { title: "Size", kind: "number", cell: (key) => size(key.liveBytes) }]}
               empty="No keys."
             />
           </Card>
@@ -100,7 +113,7 @@ function MemberSpace(space: Space) {
               label="Most revised keys"
               rows={space.mostRevisedKeys}
               columns={[
-                keyColumn,
+                keyColumn(space),
                 { title: "Old revisions", kind: "number", cell: (key) => count(key.oldRevisions) },
                 { title: "History", kind: "number", cell: (key) => size(key.historyBytes) },
               ]}
@@ -121,16 +134,21 @@ function figuresOf(space: Space): [string, string, string][] {
   if (!space.hasSizes) return [file, ["Keys", count(total.keys), ""], free];
   const steady = bytesPerMinute === undefined ? "Measuring" : bytesPerMinute > 0 ? "No limit" : "Not growing";
   const trend = [bytesPerMinute && growth(bytesPerMinute), volumeFreeBytes && `${size(volumeFreeBytes)} free on disk`];
-  return [
+  const sizes: [string, string, string][] = [
     file,
     ["Live data", size(total.liveBytes), counted(total.keys, "key")],
     ["History", size(total.historyBytes), "released by compaction"],
     free,
+  ];
+  if (space.snapshot !== undefined) return sizes;
+  return [
+    ...sizes,
     ["Forecast", timeUntilFull === undefined ? steady : `Full in ${timeUntilFull}`, trend.filter(Boolean).join(" · ")],
   ];
 }
 
-function partColumns({ hasSizes, total }: Space): Column<SpacePart>[] {
+function partColumns(space: Space): Column<SpacePart>[] {
+  const { hasSizes, total } = space;
   const whole = hasSizes ? bytesOf(total) : total.keys;
   const shares = (part: SpacePart): number[] =>
     hasSizes ? [part.liveBytes / whole, part.historyBytes / whole] : [part.keys / whole, 0];
@@ -139,13 +157,13 @@ function partColumns({ hasSizes, total }: Space): Column<SpacePart>[] {
       title: "Prefix",
       kind: "wide",
       cell: (part) => (
-        <a class={part.name && "mono"} href={partLink(part)}>
+        <a class={part.name && "mono"} {...partLink(space, part)}>
           {partName(part)}
         </a>
       ),
     },
     {
-      title: "Share",
+      title: hasSizes ? "Share of bytes" : "Share of key count",
       kind: "number",
       cell: (part) => {
         const [live, history] = shares(part);
@@ -165,20 +183,22 @@ function partColumns({ hasSizes, total }: Space): Column<SpacePart>[] {
     { title: "Keys", kind: "number", cell: (part) => count(part.keys) },
   ];
   if (!hasSizes) return columns;
-  return [
-    ...columns,
+  columns.push(
     { title: "Live data", kind: "number", cell: (part) => size(part.liveBytes) },
     { title: "History", kind: "number", cell: (part) => size(part.historyBytes) },
-    { title: "Growth", kind: "number", cell: (part) => growth(part.bytesPerMinute) },
-  ];
+  );
+  if (space.snapshot !== undefined) return columns;
+  return [...columns, { title: "Growth", kind: "number", cell: (part) => growth(part.bytesPerMinute) }];
 }
 
-const keyColumn: Column<Space["largestKeys"][number]> = {
-  title: "Key",
-  kind: "wide",
-  cell: ({ name }) => (
-    <a class="mono" href={keyLink(name.id)} title={name.text}>
-      {name.text}
-    </a>
-  ),
-};
+function keyColumn(space: Space): Column<Space["largestKeys"][number]> {
+  return {
+    title: "Key",
+    kind: "wide",
+    cell: ({ name }) => (
+      <a class="mono" {...partLink(space, { name, isKey: true })} title={name.text}>
+        {name.text}
+      </a>
+    ),
+  };
+}

@@ -18,8 +18,13 @@ export function partName({ name, isRemainder }: SpacePart): string {
   return isRemainder ? `${name.text} (rest)` : name.text;
 }
 
-export function partLink({ name, isKey }: SpacePart): string {
-  return (isKey ? keyLink : prefixLink)(name?.id ?? "");
+/** The attributes of an anchor. None for a file, whose keys cannot be opened. */
+export function partLink(
+  { snapshot }: Space,
+  { name, isKey }: Pick<SpacePart, "name" | "isKey">,
+): { href: string } | Record<string, never> {
+  if (snapshot !== undefined) return {};
+  return { href: (isKey ? keyLink : prefixLink)(name?.id ?? "") };
 }
 
 /** Without Kubernetes' common prefix, and with a line break allowed after each slash. */
@@ -30,7 +35,8 @@ function shortName(part: SpacePart) {
   return segments.flatMap((segment, index) => [segment, <wbr key={index} />]);
 }
 
-export function Treemap({ parts, hasSizes }: Pick<Space, "parts" | "hasSizes">) {
+export function Treemap(space: Space) {
+  const { parts, hasSizes } = space;
   const [element, width] = useWidth();
   const root = hierarchy<SpacePart | null>(null, (node) => (node === null ? parts : undefined)).sum((part) =>
     part === null ? 0 : hasSizes ? bytesOf(part) : part.keys,
@@ -47,7 +53,7 @@ export function Treemap({ parts, hasSizes }: Pick<Space, "parts" | "hasSizes">) 
         const box = { left: `${x0}px`, top: `${y0}px`, width: `${x1 - x0}px`, height: `${y1 - y0}px` };
         // The table below has the same links for keyboards and screen readers.
         return (
-          <a key={index} href={partLink(part)} tabIndex={-1} title={`${partName(part)}\n${detail}`} style={box}>
+          <a key={index} {...partLink(space, part)} tabIndex={-1} title={`${partName(part)}\n${detail}`} style={box}>
             <span class="history-part" style={{ height: `${historyShare * 100}%` }} />
             {x1 - x0 >= labelMin.width && y1 - y0 >= labelMin.height && (
               <span class="label">
