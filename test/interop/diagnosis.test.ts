@@ -31,7 +31,11 @@ for (const release of releasesOr("3.7")) {
       await eventually("top has sampled a put", async () => {
         const writing = setInterval(() => void withClient(endpoint, (client) => put(client, "a", "b")), 300);
         const report = await top(endpoint, "--interval=1s").finally(() => clearInterval(writing));
-        expect(report).toMatchObject({ clients: [], limitations: [expect.stringContaining("without clients")] });
+        const untimed = release === "3.7" ? [] : [expect.stringContaining("needs --metrics=extensive")];
+        expect(report).toMatchObject({
+          clients: [],
+          limitations: [expect.stringContaining("need a quorate member"), ...untimed],
+        });
         return report.methods.some(({ method, requests }) => method === "Put" && requests > 0);
       });
     });

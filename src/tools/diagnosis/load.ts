@@ -1,14 +1,24 @@
 /** Merges the members' request statistics into one report for the cluster. */
+import { meanOf, quantileOf } from "../../base/distribution.ts";
 import { printableText } from "../../base/printable-text.ts";
 import { compareLoad } from "../../server/contract/load-order.ts";
 import { Load as LoadSum } from "../../server/statistics/load-table.ts";
 import { codeName } from "../../wire/errors.ts";
 import type * as pb from "../../wire/gen/quoratepb/statistics.ts";
 import type { Metrics } from "../../base/metrics-reader.ts";
-import type { Increase } from "./scraper.ts";
+import type { Increase, Timings } from "./scraper.ts";
 import { accessLimitations } from "./statistics-methods.ts";
-import { keyPrefixOf, printableClient } from "./text.ts";
-import type { Load, LoadOrder, LoadReport, LoadRow, SlowRequest, StatisticsAccess, WatcherGroup } from "./types.ts";
+import { keyPrefixOf, listNames, printableClient } from "./text.ts";
+import type {
+  DiskLoad,
+  Load,
+  LoadOrder,
+  LoadReport,
+  LoadRow,
+  SlowRequest,
+  StatisticsAccess,
+  WatcherGroup,
+} from "./types.ts";
 
 export interface MemberLoad {
   readonly name: string;
@@ -17,7 +27,7 @@ export interface MemberLoad {
   /** `increase` and `metrics` are the fallback when there is no response. */
   /** Why there is no response. */
   readonly error?: unknown;
-  readonly increase: Increase | undefined;
+  readonly increase: (Increase & Timings) | undefined;
   readonly metrics: Metrics | undefined;
 }
 
@@ -40,6 +50,7 @@ export function mergeLoad(members: readonly MemberLoad[], at: number, selection:
     const rows = parts.flatMap((part) => part[name]);
     return rows.length === 0 ? [] : topRows(rows, total, selection);
   };
+  const disks = members.flatMap(disksOf);
   return {
     at,
     seconds,
@@ -58,8 +69,39 @@ export function mergeLoad(members: readonly MemberLoad[], at: number, selection:
       .sort((a, b) => b.at - a.at)
       .slice(0, selection.limit),
     overdueRequests: members.reduce((count, { response }) => count + (response?.overdueRequests ?? 0), 0),
-    limitations: accessLimitations(members, "only totals from /metrics, without clients, prefixes or latency"),
+    ...(disks.length > 0 && { disks }),
+    limitations: limitationsOf(members),
   };
+}
+
+function limitationsOf(members: readonly MemberLoad[]): string[] {
+  const namesOf = (some: readonly MemberLoad[]): string => listNames(some.map(({ name }) => name));
+  const upstream = members.filter(({ access }) => access === "unsupported");
+  const others = members.filter((member) => !upstream.includes(member));
+  const untimed = members.filter(({ increase }) => increase !== undefined && increase.requests === undefined);
+  const where = others.every(({ access }) => access === "unreachable") ? "" : ` as on ${namesOf(upstream)}`;
+  return [
+    ...(upstream.length === 0
+      ? []
+      : [`Clients, prefixes and slow requests need a quorate member, not upstream etcd${where}.`]),
+    ...accessLimitations(others, "only totals from /metrics, without clients, prefixes or slow requests"),
+    ...(untimed.length === 0 ? [] : [`Latency by method needs --metrics=extensive on ${namesOf(untimed)}.`]),
+  ];
+}
+
+function disksOf({ name: member, increase }: MemberLoad): DiskLoad[] {
+  if (increase === undefined) return [];
+  const { fsyncSeconds, commitSeconds } = increase;
+  return [
+    {
+      member,
+      fsyncs: fsyncSeconds.count,
+      fsyncMeanMs: meanOf(fsyncSeconds, 1000),
+      fsyncP99Ms: quantileOf(fsyncSeconds, 0.99, 1000),
+      commitMeanMs: meanOf(commitSeconds, 1000),
+      commitP99Ms: quantileOf(commitSeconds, 0.99, 1000),
+    },
+  ];
 }
 
 function partOf({ response, increase }: MemberLoad): Part | undefined {
@@ -74,7 +116,12 @@ function partOf({ response, increase }: MemberLoad): Part | undefined {
     };
   }
   if (increase === undefined) return undefined;
-  const methods = [...increase.methods].map(([method, counts]) => ({ method, ...plain(new LoadSum()), ...counts }));
+  const methods = [...increase.methods].map(([method, counts]) => {
+    const { count = 0, seconds = 0 } = increase.requests?.get(method) ?? {};
+    // Only the counts exclude this process's requests, so the time is scaled to them.
+    const timeMs = count === 0 ? 0 : (1000 * seconds * counts.requests) / count;
+    return { method, ...plain(new LoadSum()), ...counts, timeMs };
+  });
   const total = new LoadSum();
   for (const row of methods) total.add(row);
   total.receivedBytes = increase.receivedBytes;

@@ -9,7 +9,7 @@ const scrapedOnly = [
   "etcd_disk_wal_fsync_duration_seconds",
   "etcd_network_peer_round_trip_time_seconds",
 ];
-const scrapers = ["diagnosis/scraper.ts", "diagnosis/observed-events.ts"];
+const scrapers = ["diagnosis/scraper.ts", "diagnosis/request-times.ts", "diagnosis/observed-events.ts"];
 
 test("a poll requests every metric that the checks and the console read", () => {
   const tools = join(import.meta.dirname, "..");

@@ -6,6 +6,7 @@ import { operationKind } from "../../server/statistics/operations.ts";
 import type { ClusterAccess } from "./connections.ts";
 import type { MethodCount, Traffic } from "./diagnostic-connections.ts";
 import { Metrics } from "../../base/metrics-reader.ts";
+import { type RequestTimes, requestTimesOf, timesSince } from "./request-times.ts";
 import { mayServeHttp, type SurveyedMember } from "./survey.ts";
 import type { HistoryPoint } from "./types.ts";
 
@@ -32,10 +33,17 @@ export interface Increase extends Traffic {
   readonly seconds: number;
 }
 
-interface Counters extends Traffic {
+/** What a member has timed during an {@link Increase}. */
+export interface Timings {
+  /** By method, including this process's requests. Undefined if the member does not time requests. */
+  readonly requests: RequestTimes | undefined;
+  readonly fsyncSeconds: Distribution;
+  readonly commitSeconds: Distribution;
+}
+
+interface Counters extends Traffic, Timings {
   readonly monotonicMs: number;
   readonly startedAt: number | undefined;
-  readonly fsyncSeconds: Distribution;
   readonly cpuSeconds: number;
   readonly snapshotBytes: number;
   /** Covers the time since the sample before. */
@@ -77,9 +85,16 @@ export class Scraper {
   }
 
   /** Undefined before the second sample. */
-  increase(member: SurveyedMember, seconds: number): Increase | undefined {
+  increase(member: SurveyedMember, seconds: number): (Increase & Timings) | undefined {
     const samples = this.#covering(member, seconds);
-    return samples.length < 2 ? undefined : increaseOf(samples[samples.length - 1], samples[0]);
+    if (samples.length < 2) return undefined;
+    const [before, now] = [samples[0], samples[samples.length - 1]];
+    return {
+      ...increaseOf(now, before),
+      requests: now.requests && timesSince(now.requests, before.requests),
+      fsyncSeconds: observedSince(now.fsyncSeconds, before.fsyncSeconds),
+      commitSeconds: observedSince(now.commitSeconds, before.commitSeconds),
+    };
   }
 
   #covering(member: SurveyedMember, seconds: number): Counters[] {
@@ -127,6 +142,8 @@ function countersOf(metrics: Metrics, monotonicMs: number): Counters {
     receivedBytes: metrics.value("etcd_network_client_grpc_received_bytes_total") ?? 0,
     sentBytes: metrics.value("etcd_network_client_grpc_sent_bytes_total") ?? 0,
     fsyncSeconds: metrics.distribution("etcd_disk_wal_fsync_duration_seconds"),
+    commitSeconds: metrics.distribution("etcd_disk_backend_commit_duration_seconds"),
+    requests: requestTimesOf(metrics),
     cpuSeconds: metrics.value("process_cpu_seconds_total") ?? 0,
     snapshotBytes: snapshotBytesOf(metrics),
   };

@@ -203,6 +203,18 @@ export interface WatcherGroup {
   readonly bufferedBytes: number;
 }
 
+/** The disk latency of a member that is read through `/metrics`. A figure is undefined if nothing was written. */
+export interface DiskLoad {
+  readonly member: string;
+  /** Of the WAL. */
+  readonly fsyncs: number;
+  readonly fsyncMeanMs: number | undefined;
+  readonly fsyncP99Ms: number | undefined;
+  /** Of the database. */
+  readonly commitMeanMs: number | undefined;
+  readonly commitP99Ms: number | undefined;
+}
+
 export interface LoadReport {
   readonly at: number;
   /** The time that the totals cover: divide by it for rates. 0 before the second sample of an upstream cluster. */
@@ -220,6 +232,8 @@ export interface LoadReport {
   readonly slowRequests: readonly SlowRequest[];
   /** How many key-value and lease requests took a second or more, on the members that count them. */
   readonly overdueRequests?: number;
+  /** Absent if no member was read through `/metrics`. */
+  readonly disks?: readonly DiskLoad[];
   readonly limitations: readonly string[];
 }
 

@@ -27,7 +27,8 @@ export const topCommand: Command = {
   summary: "Shows the load by client, method and key prefix, watchers and slow requests",
   description:
     "Refreshes on a terminal, where columns are omitted and names are shortened to fit. Prints one report with whole " +
-    "names when piped, with --once, or with -w json. A piped report is 80 columns wide unless COLUMNS is set.",
+    "names when piped, with --once, or with -w json. A piped report is 80 columns wide unless COLUMNS is set. " +
+    "For upstream members it shows methods, watchers and disks, from /metrics.",
   example: "quorate top\nquorate top --by requests --sort bytes --window 15m",
   exitCodes: {
     1: "No member provided statistics or metrics.",

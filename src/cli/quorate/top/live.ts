@@ -13,6 +13,8 @@ const leaveScreen = "\x1b[?7h\x1b[?25h\x1b[?1049l";
 const [home, clearLine, clearBelow] = ["\x1b[H", "\x1b[2K", "\x1b[J"];
 const quitKeys = ["q", "\x03", "\x04"];
 const overview: readonly View[] = ["clients", "prefixes", "methods", "slow"];
+/** For a cluster with members that are read through `/metrics`. */
+const sampledOverview: readonly View[] = [...overview, "watchers", "disks"];
 const orders = Object.keys(loadOrders) as LoadOrder[];
 
 export interface LiveOptions {
@@ -34,7 +36,8 @@ export async function showLive(report: LoadReport, options: LiveOptions): Promis
   const draw = (): void => {
     const footer = `q:quit  s:sort(${order})  a:all tables  1-${views.length}:one table${view === undefined ? "" : ` (${view})`}`;
     const size = { columns: stdout.columns || 80, rows: stdout.rows || 24 };
-    const lines = screenLines(report, { views: view === undefined ? overview : [view], order }, footer, size);
+    const all = report.disks === undefined ? overview : sampledOverview;
+    const lines = screenLines(report, { views: view === undefined ? all : [view], order }, footer, size);
     terminal.output.write(`${home}${lines.map((line) => clearLine + line).join("\r\n")}${clearBelow}`);
     terminal.flush();
   };

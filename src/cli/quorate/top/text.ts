@@ -4,7 +4,7 @@ import type { LoadOrder, LoadReport, LoadRow, SlowRequest, WatcherGroup } from "
 import { wrap } from "../text-width.ts";
 import { type Table, wrappedLines } from "./layout.ts";
 
-export const views = ["clients", "methods", "prefixes", "requests", "watchers", "slow"] as const;
+export const views = ["clients", "methods", "prefixes", "requests", "watchers", "slow", "disks"] as const;
 export type View = (typeof views)[number];
 
 const none = "-";
@@ -56,8 +56,11 @@ function tableOf(report: LoadReport, view: View, order: LoadOrder): Table {
   switch (view) {
     case "clients":
       return load(report.clients, ["CLIENT"], (row) => [clientCell(row)]);
-    case "methods":
-      return load(report.methods, ["METHOD"], ({ method = none }) => [method]);
+    case "methods": {
+      // Upstream does not report the traffic of a method, so a remainder without requests repeats the headline.
+      const rows = report.methods.filter(({ isOther, requests }) => isOther !== true || requests > 0 || !report.disks);
+      return load(rows, ["METHOD"], ({ method = none }) => [method]);
+    }
     case "prefixes":
       return load(report.prefixes, ["PREFIX"], ({ prefix }) => [prefix?.text ?? "(no key)"]);
     case "requests":
@@ -69,7 +72,19 @@ function tableOf(report: LoadReport, view: View, order: LoadOrder): Table {
     }
     case "slow":
       return slowTable(report.slowRequests);
+    case "disks":
+      return diskTable(report);
   }
+}
+
+function diskTable({ disks = [], seconds }: LoadReport): Table {
+  const header = ["DISK OF", "FSYNCS/S", "WAL MEAN", "WAL P99", "COMMIT MEAN", "COMMIT P99"];
+  const rows = disks.map(({ member, fsyncs, fsyncMeanMs, fsyncP99Ms, commitMeanMs, commitP99Ms }) => [
+    member,
+    rate(fsyncs, seconds),
+    ...[fsyncMeanMs, fsyncP99Ms, commitMeanMs, commitP99Ms].map((ms) => (ms === undefined ? none : duration(ms))),
+  ]);
+  return { rows: [header, ...rows], textColumns: 1, optional: ["COMMIT MEAN", "FSYNCS/S", "WAL MEAN"] };
 }
 
 function slowTable(requests: readonly SlowRequest[]): Table {
