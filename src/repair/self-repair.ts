@@ -13,7 +13,7 @@ import { asError, messageOf } from "../base/errors.ts";
 import { hasReason } from "../hashes/collector.ts";
 import { REPAIR_PROBE_REVISION } from "../hashes/declined.ts";
 import { type ClusterMember, formatId, isPublished } from "../membership/member.ts";
-import { replaceCommand } from "../membership/member-commands.ts";
+import { addLearnerCommand, replaceCommand } from "../membership/member-commands.ts";
 import { parseUrlsMap } from "../membership/peer-urls.ts";
 import type { ClusterMembers } from "../peer/client.ts";
 import { databaseScanMs } from "../peer/limits.ts";
@@ -72,27 +72,50 @@ class SecondClusterError extends Error {
   }
 }
 
+class RejoinNotAllowedError extends Error {
+  override readonly name = "RejoinNotAllowedError";
+
+  constructor() {
+    super("its vote may be lost with the WAL, so it would have to rejoin as a new member");
+  }
+}
+
 /** @returns undefined if the error is not repairable, or the repair failed; the reason is logged. */
 export async function repairSelf(given: SelfRepair, error: unknown): Promise<Repaired | undefined> {
   const { config, log } = given;
   const what = corruptPart(error, config);
   if (what === undefined) return undefined;
   const repair = withStoredPeers(given, join(config.dataDir, "member", "snap"), walDirOf(config));
-  if (repair.peerUrls.length === 0) return undefined;
+  if (repair.peerUrls.length === 0) {
+    const advice = "it has no peer to copy from: restore a backup, or run `quorate recover` with its data directory";
+    if (what === "WAL") log.error("the WAL of this member cannot be used", { error, advice });
+    return undefined;
+  }
   log.error(`the ${what} of this member cannot be used`, { error });
+  let listed: readonly ClusterMember[] = [];
   try {
-    await checkNoSecondCluster(repair);
+    listed = await ownEntries(repair);
+    checkNoSecondCluster(listed);
     return what === "WAL" ? await rejoin(repair) : await replaceDatabase(repair);
   } catch (cause) {
     if (cause instanceof InvariantError) throw cause;
-    const command = replaceCommand(config.name, { name: config.name, peerUrls: config.initialAdvertisePeerUrls });
-    const advice = `run \`${command}\`, and start it with an empty directory and --join`;
-    log.error("this member cannot repair itself", {
-      error: messageOf(cause),
-      ...(!(cause instanceof DisagreementError || cause instanceof SecondClusterError) && { advice }),
-    });
+    const advice = remedyFor(cause, config, listed);
+    log.error("this member cannot repair itself", { error: messageOf(cause), ...(advice !== undefined && { advice }) });
     return undefined;
   }
+}
+
+/** @param listed - this member as its peers list it. @returns undefined if the operator must first decide which data is right. */
+function remedyFor(cause: unknown, config: MemberConfig, listed: readonly ClusterMember[]): string | undefined {
+  if (cause instanceof DisagreementError || cause instanceof SecondClusterError) return undefined;
+  const self = { name: config.name, peerUrls: config.initialAdvertisePeerUrls };
+  const emptyStart = "start it with an empty directory and --join";
+  // The other remedies end with a promotion.
+  if (listed.length > 0 && listed.every(({ isLearner }) => isLearner)) {
+    return `run \`etcdctl member remove ${formatId(listed[0].id)}\` and \`${addLearnerCommand(self)}\`, and ${emptyStart}`;
+  }
+  if (cause instanceof RejoinNotAllowedError) return "restart it with --quorate-repair, and delete nothing";
+  return `run \`${replaceCommand(config.name, self)}\`, and ${emptyStart}`;
 }
 
 /**
@@ -149,14 +172,18 @@ function corruptPart(error: unknown, config: MemberConfig): "database" | "WAL" |
  * Peers that list this initial member as never started have formed their cluster without it. Its files may then be the
  * only copy of another history, even if they are corrupt.
  */
-function checkNoSecondCluster(repair: SelfRepair): Promise<void> {
+function checkNoSecondCluster(own: readonly ClusterMember[]): void {
+  if (own.length === 0 || own.some((member) => isPublished(member) || member.name === "")) return;
+  throw new SecondClusterError("the peers have never seen this member start");
+}
+
+/** This member in the member list of each peer that responds. */
+function ownEntries(repair: SelfRepair): Promise<ClusterMember[]> {
   return withPeerClient(repair, async (client) => {
     const lists = await Promise.all(
       repair.peerUrls.map((url) => client.members(url, requestMs).catch(() => undefined)),
     );
-    const own = lists.flatMap((list) => list?.members.filter((member) => isOwn(repair.config, member)) ?? []);
-    if (own.length === 0 || own.some((member) => isPublished(member) || member.name === "")) return;
-    throw new SecondClusterError("the peers have never seen this member start");
+    return lists.flatMap((list) => list?.members.filter((member) => isOwn(repair.config, member)) ?? []);
   });
 }
 
@@ -268,12 +295,7 @@ async function findCorruptPeers(repair: SelfRepair, access: ClusterAccess): Prom
 async function rejoin(repair: SelfRepair): Promise<Repaired> {
   const { config, platform, log, mayRejoin } = repair;
   const { disk } = platform;
-  if (!mayRejoin) {
-    throw new Error(
-      "its vote may be lost with the WAL, so it would have to rejoin as a new member: start it with " +
-        "--quorate-repair to allow that",
-    );
-  }
+  if (!mayRejoin) throw new RejoinNotAllowedError();
   if (!hasWal(disk, config.dataDir, config.walDir)) {
     throw new Error(`there is no WAL in ${walDirOf(config)}: check --wal-dir, and whether its volume is mounted`);
   }

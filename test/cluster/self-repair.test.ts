@@ -1,6 +1,7 @@
 /** Members with corrupt files repair themselves from their peers. Complete members, in virtual time. */
 import { afterEach, expect, test } from "vitest";
 import { AlarmType } from "../../src/alarm/alarm-store.ts";
+import { methods } from "../../src/client/methods.ts";
 import { createStderrLogger } from "../../src/platform/node/index.ts";
 import { VirtualClock } from "../../src/platform/virtual/index.ts";
 import { quarantineMember } from "../../src/repair/quarantine.ts";
@@ -97,13 +98,35 @@ test("with --quorate-repair, a member with a corrupt WAL leaves the cluster and 
   fleet.diskOf("m2").rename("/wal", "/etcd/member/wal");
   overwrite("m2", walSegmentOf("m2"), 700, 64);
   await expect(fleet.run(fleet.restart("m2"))).rejects.toThrow("/etcd/member/wal");
-  expect(fleet.machine("m2").hasLogged("start it with --quorate-repair to allow that")).toBe(true);
   await fleet.run(fleet.restart("m2", ["--quorate-repair"]));
   const { member } = fleet.machine("m2").running!;
   expect(member.memberId).not.toBe(memberId);
   expect(member.membership.member(member.memberId)?.isLearner).toBe(true);
   await fleet.scheduler.runUntil(() => member.membership.voters().length === 3);
   await expectEqualData("m1", "m2", "m3");
+});
+
+test.each([
+  ["a voter", "m2", "--quorate-repair"],
+  ["a learner", "m4", "member add m4 --learner"],
+  ["a sole member", "m1", "restore a backup"],
+])("the log names one remedy for the corrupt WAL of %s", async (_, name, remedy) => {
+  fleet = await VirtualFleet.bootstrap(name === "m1" ? 1 : 3);
+  const start = () =>
+    fleet.run(name === "m4" ? fleet.start(name, ["--join=http://10.0.0.1:2380"]) : fleet.restart(name));
+  if (name === "m4") {
+    await fleet.advance(6_000);
+    const client = await fleet.run(fleet.access("m1").connect([fleet.machine("m1").clientUrl]));
+    await fleet.run(client.call(methods.memberAdd, { peerURLs: [fleet.machine(name).peerUrl], isLearner: true }));
+    client.close();
+    await start();
+  }
+  await write(20);
+  fleet.kill(name);
+  flipBit(fleet.diskOf(name), walSegmentOf(name), "value-5");
+  await expect(start()).rejects.toThrow(/cannot be used$/);
+  const remedies = /--quorate-repair|member replace|member add \S+ --learner|restore (a backup|the member)/g;
+  expect(fleet.machine(name).lines.join().match(remedies)).toEqual([remedy]);
 });
 
 test.each(["database", "WAL"])("a corrupt %s is repaired on a Windows share", async (file) => {

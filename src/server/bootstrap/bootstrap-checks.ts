@@ -66,8 +66,7 @@ export function checkLog(log: LogToCheck): void {
   const lastIndex = entries.at(-1)?.index ?? snapshot?.metadata.index ?? 0;
   if (hardState.commit > lastIndex) {
     throw new MismatchedDataError(
-      `the WAL in ${dirs.walDir} has commit index ${hardState.commit}, but ends at ${lastIndex}: part of it is ` +
-        "missing; restore the member from a backup, or remove it from its cluster and add it again",
+      `the WAL in ${dirs.walDir} has commit index ${hardState.commit}, but ends at ${lastIndex}: part of it is missing`,
     );
   }
   const committed = Math.max(hardState.commit, consistentIndex);

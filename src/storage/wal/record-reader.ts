@@ -30,9 +30,8 @@ import {
 /** Bytes read at a time; the window grows for a record that is longer. */
 const WINDOW_SIZE = 1 << 20;
 
-export const CORRUPT_ADVICE =
-  "the WAL of this member is corrupt and cannot be used; restore the member from a snapshot or replace it " +
-  "with a new one";
+/** Names no remedy, because that depends on the cluster; see repair/self-repair.ts. */
+export const CORRUPT_ADVICE = "the WAL of this member is corrupt and cannot be used";
 
 export class RecordReader {
   /** The current record. `data` gives its bytes. */
