@@ -1,7 +1,8 @@
 /** What `quorate member replace` and `add` print for the operator who starts the new member. */
 import { shellQuote } from "../base/shell-quote.ts";
-import { isPublished } from "../membership/member.ts";
+import { formatId, isPublished } from "../membership/member.ts";
 import { replaceCommand } from "../membership/member-commands.ts";
+import { formatUrlsMap } from "../membership/peer-urls.ts";
 import { QUOTA_BYTES_DEFAULT } from "../server/apply/quota.ts";
 import type { MemberReport } from "./cluster-health.ts";
 
@@ -10,6 +11,8 @@ export interface StartFlags {
   readonly flags: readonly string[];
   /** Sentences about what the flags lack. */
   readonly notes: readonly string[];
+  /** A voter may be upstream etcd, so the new member may be too. */
+  readonly mayBeUpstream?: boolean;
 }
 
 export function quotaFlag(quotaBytes: number): string {
@@ -20,7 +23,7 @@ export function quotaFlag(quotaBytes: number): string {
 export function startInstructions(
   incoming: MemberReport,
   members: readonly MemberReport[],
-  { flags, notes, quotaBytes }: StartFlags & { readonly quotaBytes: number | undefined },
+  { flags, notes, mayBeUpstream, quotaBytes }: StartFlags & { readonly quotaBytes: number | undefined },
 ): string[] {
   const others = members.filter(({ id }) => id !== incoming.id);
   const peerUrls = others.filter(({ isUp }) => isUp).flatMap((member) => member.peerUrls.slice(0, 1));
@@ -35,10 +38,17 @@ export function startInstructions(
   return [
     `Start it now on its machine, with ${hasRun ? "its existing" : "an empty"} data directory${files}:`,
     `  ${words.map(shellQuote).join(" ")}`,
+    ...(mayBeUpstream === true ? [upstreamInstruction(incoming, others)] : []),
     ...notes,
     ...(quotaBytes === undefined ? ["The members' quota cannot be read: use their --quota-backend-bytes."] : []),
     ...(hasRun
       ? [`It has run before. If its data is lost, first run \`${replaceCommand(incoming.name, incoming)}\`.`]
       : []),
   ];
+}
+
+function upstreamInstruction(incoming: MemberReport, others: readonly MemberReport[]): string {
+  const all = [...others, incoming].map(({ id, name, peerUrls }) => ({ name: name || formatId(id), peerUrls }));
+  const words = [`--initial-cluster=${formatUrlsMap(all)}`, "--initial-cluster-state=existing"];
+  return `Upstream etcd has no --join. Start it with its usual URLs and: ${words.map(shellQuote).join(" ")}`;
 }

@@ -40,6 +40,9 @@ describe.skipIf(upstreamEtcd("3.6") === undefined)(
             replacement = ServerProcess.spawn({ command: program("etcd"), flags, env: {}, port: clientPort, peerUrl });
             if (!(await replacement.waitUntilReady())) throw new Error(replacement.lines.at(-1));
           });
+          expect((await replaced).stdout).toMatch(
+            /no --join.*--initial-cluster=\S*m4=\S+ --initial-cluster-state=existing/,
+          );
           expect(await replaced).toMatchObject({
             code: 0,
             stdout: expect.stringContaining("Done: m4 is a voting member"),

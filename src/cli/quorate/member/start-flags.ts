@@ -22,8 +22,13 @@ export async function readStartFlags(access: ClusterAccess, voters: readonly Mem
   const source = sources
     .toSorted((a, b) => Number(b.isComplete) - Number(a.isComplete) || distance(a) - distance(b))
     .at(0);
+  const mayBeUpstream = sources.filter(({ isComplete }) => isComplete).length < voters.length;
   if (source === undefined)
-    return { flags: [], notes: [`The members' other settings cannot be read. Add them, such as ${examples}.`] };
+    return {
+      flags: [],
+      mayBeUpstream,
+      notes: [`The members' other settings cannot be read. Add them, such as ${examples}.`],
+    };
   const { name, isComplete, omitted } = source;
   const differing = new Set(sources.flatMap((other) => differences(source, other)));
   const isIndividual = (flag: string): boolean => differing.has(flag) && /-(cert|key)-file$/.test(flag);
@@ -39,7 +44,7 @@ export async function readStartFlags(access: ClusterAccess, voters: readonly Mem
     disputed.length < differing.size && "Replace the placeholders in capitals with the paths of its own certificates.",
     omitted.length > 0 && `Not included, but set on ${name}: ${omitted.join(", ")}.`,
   ];
-  return { flags, notes: notes.filter((note) => note !== false) };
+  return { flags, mayBeUpstream, notes: notes.filter((note) => note !== false) };
 }
 
 /** A flag that a command line lacks may be set in the environment, so that is no difference. */
