@@ -6,8 +6,13 @@ import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { listBasesFolder } from "../../src/backup/repository/bases.ts";
 import { noteKey, type Segment, segmentKey } from "../../src/backup/repository/keys.ts";
 import { writeTimeline } from "../../src/backup/repository/timeline.ts";
+import { recordVerification } from "../../src/backup/repository/verification.ts";
 import { DirectoryStore } from "../../src/backup/store/directory-store.ts";
 import { StoreError } from "../../src/backup/store/object-store.ts";
+import { backupDirectoryFlags, readBackups } from "../../src/cli/quorate/doctor/backup-directory.ts";
+import { FlagSet } from "../../src/cli/shared/flags.ts";
+import { NodeDisk } from "../../src/platform/node/disk.ts";
+import { mute } from "../../src/platform/quiet-logger.ts";
 import { eventually } from "../support/eventually.ts";
 import { Scenario } from "./scenario.ts";
 
@@ -250,4 +255,23 @@ test("a member that continues another's segments notes its recipients, which may
   for (const key of ["b", "c"]) await scenario.write(key);
   expect(await notes()).toMatchObject([{ kind: "recipients", index: head.index + 1 }]);
   expect(scenario.backup.problems).toEqual([]);
+});
+
+test("doctor and preflight count a timeline while its verification holds, and not as newer than its uploads", async () => {
+  await scenario.start();
+  const revision = await scenario.write("a");
+  await scenario.stop();
+  const flags = new FlagSet(backupDirectoryFlags);
+  flags.set("dir", scenario.target.url);
+  const newest = async (cluster: object = {}) =>
+    (await readBackups(new NodeDisk(mute), flags, { clusterId: undefined, revision, ...cluster })).newest?.createdAt;
+  const record = async (nowMs: number, ...problems: string[]) =>
+    recordVerification(scenario.store, await scenario.timeline(), { problems, notes: [] }, nowMs);
+  const tomorrow = Date.now() + 86_400_000;
+  await record(tomorrow);
+  expect(await newest()).toBe(tomorrow);
+  expect(await newest({ revision: revision + 1 })).toBeLessThanOrEqual(Date.now());
+  expect(await newest({ clusterId: "1" })).toBeUndefined();
+  await record(tomorrow + 1, "a segment is corrupt");
+  expect(await newest()).toBeUndefined();
 });

@@ -5,7 +5,7 @@
 import { afterEach, expect, test, vi } from "vitest";
 import { AlarmType } from "../../src/alarm/alarm-store.ts";
 import { saveBackup } from "../../src/cli/quorate/backup/save.ts";
-import { readBackupDirectory } from "../../src/cli/quorate/doctor/examine.ts";
+import { readBackupDirectory } from "../../src/cli/quorate/doctor/backup-directory.ts";
 import { methods } from "../../src/client/methods.ts";
 import { slicerOf } from "../../src/platform/slicer.ts";
 import { replaceMember } from "../../src/repair/replace-member.ts";

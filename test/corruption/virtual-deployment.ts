@@ -5,7 +5,7 @@
 import { type Undo, wrap } from "../../sim/world/wrap.ts";
 import { Url } from "../../src/base/url.ts";
 import { saveBackup } from "../../src/cli/quorate/backup/save.ts";
-import { readBackupDirectory } from "../../src/cli/quorate/doctor/examine.ts";
+import { readBackupDirectory } from "../../src/cli/quorate/doctor/backup-directory.ts";
 import { ClientError } from "../../src/client/client-error.ts";
 import { methods } from "../../src/client/methods.ts";
 import { Client } from "../../src/client/tools/client.ts";

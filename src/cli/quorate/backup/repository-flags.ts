@@ -20,8 +20,7 @@ import { readLines } from "./recipients.ts";
 
 const retryLineIntervalMs = 5_000;
 
-/** For a command whose purpose is to write. */
-export const s3WriteFlags: readonly FlagSpec[] = [
+export const s3ConnectionFlags: readonly FlagSpec[] = [
   {
     name: "s3-endpoint",
     type: "string",
@@ -48,6 +47,11 @@ export const s3WriteFlags: readonly FlagSpec[] = [
     initial: "",
     usage: "CA certificates of the S3 server; default: AWS_CA_BUNDLE, the AWS profile, or the public CAs",
   },
+];
+
+/** For a command whose purpose is to write. */
+export const s3WriteFlags: readonly FlagSpec[] = [
+  ...s3ConnectionFlags,
   {
     name: "s3-sse",
     type: "string",
@@ -92,10 +96,11 @@ export const repositoryFlags: readonly FlagSpec[] = [
   ...s3Flags,
 ];
 
-/** Needs {@link s3WriteFlags} or {@link s3Flags}. @throws {CommandFailure} */
+/** Needs at least {@link s3ConnectionFlags}. @throws {CommandFailure} */
 export function locationOf(url: string, flags: FlagSet): RepositoryLocation {
-  const [endpoint, region, addressing, caFile, sse, sseKmsKeyId, storageClass] = s3WriteFlags.map(({ name }) =>
-    flags.text(name),
+  const [endpoint, region, addressing, caFile] = s3ConnectionFlags.map(({ name }) => flags.text(name));
+  const [sse, sseKmsKeyId, storageClass] = ["s3-sse", "s3-sse-kms-key-id", "s3-storage-class"].map((name) =>
+    flags.changed(name) ? flags.text(name) : "",
   );
   try {
     const asOfMs = flags.changed("s3-as-of") ? parseUserTime(flags.text("s3-as-of"), Date.now()).ms : undefined;

@@ -17,7 +17,8 @@ import { wantsJson } from "../output-format.ts";
 import { scanUpstreamFlag } from "../scan-flag.ts";
 import { windowSecondsOf } from "../window-flag.ts";
 import { createBundle } from "./bundle.ts";
-import { observeTwice, ownCertificates, readBackupDirectory } from "./examine.ts";
+import { backupDirectoryFlags, readBackups } from "./backup-directory.ts";
+import { observeTwice, ownCertificates } from "./examine.ts";
 import { diagnosisText } from "./text.ts";
 
 const exitCodes: Record<Severity, number> = { info: 0, warning: 1, critical: 2 };
@@ -52,7 +53,7 @@ export const doctorCommand: Command = {
       initial: defaultWindowSeconds * 1000,
       usage: "period over which disks and CPU are judged, up to 1h",
     },
-    { name: "dir", type: "string", initial: "", completes: "directory", usage: "backup directory to check" },
+    ...backupDirectoryFlags,
     { name: "max-backup-age", type: "duration", initial: defaultBackupAgeMs, usage: "report a backup that is older" },
     {
       name: "min-cert-validity",
@@ -87,11 +88,12 @@ export async function runDoctor(invocation: Invocation, observe: typeof observeT
   const inspector = openInspector(context);
   const examine = async (): Promise<Severity> => {
     const observation = await observe(inspector, { windowSeconds });
-    const directory = flags.text("dir");
+    const revision = Math.max(0, ...observation.members.map(({ status }) => Number(status?.header?.revision ?? 0n)));
+    const cluster = { clusterId: clusterIdOf(observation), revision };
     const diagnosis = diagnose(observation, {
       consistency: await inspector.compare(observation, { scansUpstream: flags.bool(scanUpstreamFlag.name) }),
       maxBackupAgeMs: flags.duration("max-backup-age"),
-      backupDirectory: directory === "" ? undefined : readBackupDirectory(disk, directory, clusterIdOf(observation)),
+      backupDirectory: flags.text("dir") === "" ? undefined : await readBackups(disk, flags, cluster),
       minCertificateValidityMs: flags.duration("min-cert-validity"),
       ownCertificates: await ownCertificates(context),
     });

@@ -2,14 +2,9 @@
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { inCreationOrder } from "../../../backup/backup-order.ts";
-import { listBackups, retainedBy } from "../../../backup/catalog.ts";
-import { keptUntilCompared } from "../../../backup/uncompared-backups.ts";
-import type { BackupDirectory } from "../../../tools/diagnosis/checks/backups.ts";
 import type { CertificateUse } from "../../../tools/diagnosis/checks/certificates.ts";
 import type { Inspector, WindowOption } from "../../../tools/diagnosis/inspector.ts";
 import { isRunning, type Observation } from "../../../tools/diagnosis/observation.ts";
-import type { Disk } from "../../../platform/disk.ts";
 import { readExpiry } from "../../../platform/node/certificate-expiry.ts";
 import type { Context } from "../../etcdctl/connect.ts";
 
@@ -22,23 +17,6 @@ export async function observeTwice(inspector: Inspector, options: WindowOption):
   if (!first.members.some(isRunning)) return first;
   await sleep(samplePauseMs);
   return inspector.observe(options);
-}
-
-/** @param clusterId - hexadecimal; undefined accepts a backup of any cluster. */
-export function readBackupDirectory(disk: Disk, path: string, clusterId: string | undefined): BackupDirectory {
-  const backups = listBackups(disk, path).filter((backup) => clusterId === undefined || backup.clusterId === clusterId);
-  const newest = backups.findLast(
-    ({ facts }) => facts !== undefined && facts.unconfirmed !== true && facts.disputed !== true,
-  );
-  const retained = backups.flatMap(retainedBy);
-  const series = backups.filter((backup) => backup.clusterId === newest?.clusterId && !retained.includes(backup.name));
-  const kept = newest?.facts?.uncompared === true ? keptUntilCompared(inCreationOrder(series)) : [];
-  return {
-    path,
-    newest: newest?.facts && { name: newest.name, createdAt: Date.parse(newest.facts.createdAt) },
-    beforeDrop: backups.map(({ name }) => name).filter((name) => retained.includes(name)),
-    untilCompared: kept.filter((name) => name !== newest?.name),
-  };
 }
 
 /** The certificates that kubeadm issues for etcd, by their use. */

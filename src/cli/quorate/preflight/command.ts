@@ -8,7 +8,7 @@ import { formatDuration } from "../../../base/duration.ts";
 import { ClientError } from "../../../client/client-error.ts";
 import { methods } from "../../../client/methods.ts";
 import type { Client } from "../../../client/tools/client.ts";
-import { defaultBackupAgeMs } from "../../../tools/diagnosis/checks/backups.ts";
+import { defaultBackupAgeMs, describeNewest } from "../../../tools/diagnosis/checks/backups.ts";
 import { lagEntriesMax } from "../../../tools/diagnosis/checks/members.ts";
 import { quotaShareMax } from "../../../tools/diagnosis/checks/space.ts";
 import { diagnose } from "../../../tools/diagnosis/diagnose.ts";
@@ -29,7 +29,9 @@ import { type Command, type Invocation, takesNoArguments } from "../../shared/co
 import { ConsoleLogger } from "../../shared/console-logger.ts";
 import { CommandFailure, ExitCode } from "../../shared/failure.ts";
 import { hex } from "../../shared/go-number.ts";
-import { observeTwice, ownCertificates, readBackupDirectory } from "../doctor/examine.ts";
+import type { FlagSet } from "../../shared/flags.ts";
+import { backupDirectoryFlags, readBackups } from "../doctor/backup-directory.ts";
+import { observeTwice, ownCertificates } from "../doctor/examine.ts";
 import { openInspector } from "../inspector.ts";
 import { wantsJson } from "../output-format.ts";
 import { scanUpstreamFlag } from "../scan-flag.ts";
@@ -68,7 +70,7 @@ export const preflightCommand: Command = {
   summary: "Checks the cluster and its backup before an upgrade, a downgrade or other maintenance",
   description:
     "Checks that every voter serves, follows the same leader and has caught up, that their hashes are equal, that no alarm is raised, and that " +
-    "--dir holds a recent verified backup. If the voters' current data cannot be compared, that is a warning, or a failure with --scan-upstream. " +
+    "--dir holds a recent snapshot or continuous backup that has passed a test restore. If the voters' current data cannot be compared, that is a warning, or a failure with --scan-upstream. " +
     "A learner that is down, lags or differs is a warning, and so is an upstream member that serves the v2 API or lacks patch releases. " +
     "Prints one line for each check, then the other findings of doctor as warnings.",
   example:
@@ -81,7 +83,7 @@ export const preflightCommand: Command = {
   ignoresOtherFormats: true,
   checkArguments: takesNoArguments,
   flags: [
-    { name: "dir", type: "string", initial: "", usage: "backup directory", completes: "directory" },
+    ...backupDirectoryFlags,
     {
       name: "max-backup-age",
       type: "duration",
@@ -118,10 +120,9 @@ async function run(invocation: Invocation): Promise<void> {
   const commitIndex = highestIndexOf(members);
   for (const learner of learners)
     findings.push(...(await checkLearner(context, learner, { token, commitIndex, target })));
-  const clusterId = members[0]?.status.header?.clusterId;
   const log = new ConsoleLogger(terminal.error, "preflight/command.ts");
   const age = flags.duration("max-backup-age");
-  findings.push(checkBackup(new NodeDisk(log), flags.text("dir"), clusterId, age));
+  findings.push(await checkBackup(new NodeDisk(log), flags, members, age));
   if (target !== "") findings.push(await checkDowngrade(context, endpoints, target));
   if (members.length > 0) findings.push(...(await examineMembers(context, age, flags.bool(scanUpstreamFlag.name))));
   if (isJson) terminal.output.write(`${JSON.stringify(findings)}\n`);
@@ -233,22 +234,30 @@ function highestIndexOf(members: readonly EndpointStatus[]): bigint {
 }
 
 /** Checks that a recent verified backup exists. */
-function checkBackup(disk: NodeDisk, directory: string, clusterId: bigint | undefined, ageMaxMs: number): Finding {
+async function checkBackup(
+  disk: NodeDisk,
+  flags: FlagSet,
+  members: readonly EndpointStatus[],
+  ageMaxMs: number,
+): Promise<Finding> {
+  const directory = flags.text("dir");
   if (directory === "") {
     return {
       verdict: "FAIL",
       text: "no backup is known: take one (quorate backup save), and pass its directory in --dir",
     };
   }
-  const { newest } = readBackupDirectory(disk, directory, clusterId === undefined ? undefined : hex(clusterId));
+  const header = members.at(0)?.status.header;
+  const cluster = { clusterId: header && hex(header.clusterId), revision: Number(header?.revision ?? 0n) };
+  const { newest } = await readBackups(disk, flags, cluster);
   if (newest === undefined) {
     return {
       verdict: "FAIL",
-      text: `${directory} holds no verified backup of this cluster: take one (quorate backup save)`,
+      text: `${directory} holds no verified backup of this cluster: take one (quorate backup save), or verify a continuous backup (quorate backup verify)`,
     };
   }
   const ageMs = Math.floor((new NodeClock().now() - newest.createdAt) / 1000) * 1000;
-  const text = `the newest verified backup, ${newest.name}, is ${formatDuration(ageMs)} old`;
+  const text = `the ${describeNewest(newest)}, ${newest.name}, is ${formatDuration(ageMs)} old`;
   return ageMs <= ageMaxMs
     ? { verdict: "ok", text }
     : { verdict: "FAIL", text: `${text}, more than ${formatDuration(ageMaxMs)}` };

@@ -11,10 +11,21 @@ const uploadLagMaxSeconds = 60;
 /** A daily backup is a little older than a day while the next one is taken. */
 const scheduleSlack = 1.1;
 
+export interface NewestBackup {
+  readonly name: string;
+  readonly createdAt: number;
+  /** It passed its test restore, but no peer has confirmed its data. */
+  readonly isUncompared?: boolean;
+}
+
+export function describeNewest({ isUncompared }: NewestBackup): string {
+  return `newest ${isUncompared === true ? "restorable" : "verified"} backup`;
+}
+
 export interface BackupDirectory {
   readonly path: string;
-  /** The newest verified backup of this cluster. */
-  readonly newest: { readonly name: string; readonly createdAt: number } | undefined;
+  /** The newest snapshot or timeline of this cluster that has passed a test restore and is not disputed. */
+  readonly newest: NewestBackup | undefined;
   /** The backups that the retention keeps because a later one has a lower revision. */
   readonly beforeDrop?: readonly string[];
   /** The older backups that it keeps because the newest one was not compared with a peer. */
@@ -149,7 +160,7 @@ function checkDirectory({ path, newest }: BackupDirectory, observation: Observat
     {
       ...stale,
       summary: newest
-        ? `The newest verified backup in ${directory} is ${duration(now - newest.createdAt)} old`
+        ? `The ${describeNewest(newest)} in ${directory} is ${duration(now - newest.createdAt)} old`
         : `${directory} has no verified backup of this cluster`,
       members: [],
       evidence: newest ? [`${printableText(newest.name)}; the limit is ${duration(ageMaxMs)}`] : [],
