@@ -143,6 +143,37 @@ describe("a cluster of three", () => {
     }
   });
 
+  test("a trial learner and the upstream voters never get each other's remedies", async () => {
+    const observation = await observe(inspectorOf(["m1"]));
+    const [first, second, third] = observation.members;
+    const upstream = (member: ObservedMember): ObservedMember => ({
+      ...member,
+      access: "unsupported",
+      health: undefined,
+      host: undefined,
+    });
+    const down = (member: ObservedMember): ObservedMember => ({
+      ...upstream(member),
+      status: undefined,
+      metrics: undefined,
+      hasQuorum: false,
+      error: new NetworkError("ECONNREFUSED", "refused"),
+    });
+    const host = DescribeResponse.create({ supervisor: "systemd", unit: "trial.service" });
+    const learner = { ...third, id: "4", name: "m4", isLearner: true, host };
+    const shell = { ...observation.shell, supervisor: { kind: "kubeadm" } } as const;
+    const adviceFor = (name: string, members: ObservedMember[]): string =>
+      JSON.stringify(diagnose({ ...observation, members, shell }).findings.filter((one) => one.members.includes(name)));
+    const voters = [first, second].map(upstream);
+    const forVoter = adviceFor(third.name, [...voters, down(third), learner]);
+    expect(forVoter).toContain("systemctl start kubelet");
+    expect(forVoter).not.toContain("trial.service");
+    const forLearner = adviceFor("m4", [...voters, upstream(third), down(learner)]);
+    expect(forLearner).toMatch(/member add m4 \S+ --learner/);
+    expect(forLearner).not.toMatch(/member replace|kubelet|crictl/);
+    expect(adviceFor("m4", [learner])).not.toContain("member promote");
+  });
+
   test("reports memory waiters and recent evictions, as a warning only together with a symptom", async () => {
     const observation = await observe(inspectorOf(["m1"]));
     const [first, ...others] = observation.members;

@@ -34,9 +34,13 @@ export function asTable(command: string): string {
   return `ETCDCTL_WRITE_OUT=table ${command}`;
 }
 
-/** @param command - already quoted. @param endpoint - for a command that must reach one particular member. */
-export function connected({ shell }: { readonly shell: Shell }, command: string, endpoint?: string): string {
-  const endpoints = (endpoint === undefined ? shell.endpoints : [endpoint]).map(printableEndpoint).join(",");
+/** @param command - already quoted. @param endpoint - for a command that must reach particular members. */
+export function connected(
+  { shell }: { readonly shell: Shell },
+  command: string,
+  endpoint?: string | readonly string[],
+): string {
+  const endpoints = (endpoint === undefined ? shell.endpoints : [endpoint].flat()).map(printableEndpoint).join(",");
   if (endpoints === "") return [command, ...shell.flags].join(" ");
   const words = shell.hasEndpointsVariable
     ? [`ETCDCTL_ENDPOINTS=${shellWord(endpoints)}`, command]

@@ -15,11 +15,15 @@ export interface Controls {
   readonly configuration: string;
 }
 
-/** A member that does not report it is assumed to run like its peers, or else as this machine's files suggest. */
+/** A member that does not report it is assumed to run like the voters, or else as this machine's files suggest. */
 export function supervisorOf(member: ObservedMember, { members, shell }: Observation): Supervisor {
   const pod = shell.pod && chartPodAt(member.peerUrls.at(0) ?? member.endpoint);
   if (pod !== undefined) return pod;
-  const reported = members.flatMap((one) => {
+  // A learner among upstream voters may be a trial, which is set up separately. Its machine may run a voter too.
+  const voters = members.filter(({ isLearner }) => !isLearner);
+  if (member.isLearner && voters.every(({ host }) => host === undefined))
+    return reportedBy(member) ?? { kind: "other" };
+  const reported = voters.flatMap((one) => {
     const supervisor = reportedBy(one);
     return supervisor === undefined ? [] : [{ name: one.name, supervisor }];
   });

@@ -5,7 +5,7 @@ import type { HashFindings, MemberHash } from "../member-hashes.ts";
 import { isLeader, nameOf, type Observation, type ObservedMember } from "../observation.ts";
 import { connected } from "../shell.ts";
 import { controlsOf, supervisorOf } from "../supervisor.ts";
-import { listNames, shellWord } from "../text.ts";
+import { listNames } from "../text.ts";
 import type { Step } from "../types.ts";
 import {
   type Conflict,
@@ -22,7 +22,7 @@ import {
   hostOf,
   logStep,
   moveLeaderSteps,
-  replaceStep,
+  readdStep,
   thisMachine,
   transferSteps,
 } from "./remedies.ts";
@@ -189,23 +189,6 @@ function repairStep(member: ObservedMember, observation: Observation, condition:
     action,
     "It installs a verified copy from its peers, and keeps its old file.",
   );
-}
-
-/** Uses etcdctl, because `quorate member replace` refuses without a majority. */
-function readdStep(member: ObservedMember, observation: Observation, condition: string): Step {
-  const { id, name, peerUrls, isLearner } = member;
-  if (supervisorOf(member, observation).kind === "chart") return replaceStep(member, observation, condition);
-  const endpoint = observation.members.find(
-    (other) => other !== member && !other.isLearner && other.status !== undefined,
-  )?.endpoint;
-  const flags = `--peer-urls=${shellWord(peerUrls.join(","))}${isLearner ? " --learner" : ""}`;
-  const [remove, add] = [`remove ${id}`, `add ${/^\w[\w.-]*$/.test(name) ? name : "NAME"} ${flags}`].map((command) =>
-    connected(observation, `etcdctl member ${command}`, endpoint),
-  );
-  const action =
-    `Only ${condition}, and once the other members serve: run \`${remove}\`, stop ${name} and move its data directory away, ` +
-    `run \`${add}\`, and start ${name} with the settings that this prints.`;
-  return change("destructive", hostOf(member), action, "It joins as a new member, and copies the leader's data.");
 }
 
 function namesOf(members: readonly ObservedMember[]): string {

@@ -3,7 +3,7 @@ import { hasStalledDisk } from "../../../wire/data-dir-problems.ts";
 import type { Observation, ObservedMember } from "../observation.ts";
 import { type FsyncFigures, fsyncFigures } from "../scraper.ts";
 import { counted, duration } from "../text.ts";
-import { change, type Draft, hostOf, inspect, moveLeaderSteps, replaceStep } from "./remedies.ts";
+import { change, type Draft, hostOf, inspect, moveLeaderSteps, replaceStep, stopConsequence } from "./remedies.ts";
 
 const meanMaxMs = 50;
 /** Fewer fsyncs are not a meaningful sample. */
@@ -37,11 +37,7 @@ export function checkDisks(observation: Observation): Draft[] {
       `${counted(fsyncs, "WAL fsync")} ${period} took ${duration(meanMs)} on average; ${slowFsyncs} took over 512 ms`,
       ...others.map((other) => `${other.member.name}: ${duration(other.meanMs)} on average`),
     ],
-    advice: `Stop other I/O on the disk, or move the WAL to a faster one (--wal-dir). ${
-      hasStalledDisk(member.status)
-        ? "It still serves its clients; do not move the leader."
-        : "Keep leadership off this member."
-    }`,
+    advice: `Stop other I/O on the disk, or move the WAL to a faster one (--wal-dir). ${leadershipAdvice(member)}`,
     steps: [
       inspect(hostOf(member), "Look for other I/O (bi, bo) and for time spent waiting for it (wa).", "vmstat 1 3"),
       // A stalled member that applies ahead serves its clients only until the leader changes.
@@ -50,11 +46,18 @@ export function checkDisks(observation: Observation): Draft[] {
         "disruptive",
         hostOf(member),
         "Stop the member, move its data directory or its WAL (--wal-dir) to a faster disk, and start it.",
-        "Its clients must reconnect, and it does not vote meanwhile. It keeps its data.",
+        stopConsequence(member),
       ),
       replaceStep(member, observation, "if the disk is failing"),
     ],
   }));
+}
+
+function leadershipAdvice({ isLearner, status }: ObservedMember): string {
+  if (isLearner) return "A learner's disk does not delay writes.";
+  return hasStalledDisk(status)
+    ? "It still serves its clients; do not move the leader."
+    : "Keep leadership off this member.";
 }
 
 function isSlow({ fsyncs, slowFsyncs, meanMs, waitMs }: Disk): boolean {

@@ -86,7 +86,10 @@ export function measuredHistoryOf({ metrics }: ObservedMember): number | undefin
 }
 
 export function spaceStep(observation: Observation): Step {
-  return inspect(thisMachine, "See what uses the space.", connected(observation, "quorate space"));
+  const action = observation.members.some(({ isLearner, health }) => !isLearner && health !== undefined)
+    ? "See what uses the space."
+    : "Count the keys by prefix. For bytes, take a snapshot and run quorate space --snapshot FILE.";
+  return inspect(thisMachine, action, connected(observation, "quorate space"));
 }
 
 /** What must be repaired before `quorate defrag --cluster` agrees to run. */

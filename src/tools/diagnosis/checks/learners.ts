@@ -8,7 +8,7 @@ import { describeCatchUp } from "./catch-up.ts";
 import type { ConsistencyOptions } from "./consistency.ts";
 import { snapshotBackoffMs } from "./copies.ts";
 import { isLagging } from "./members.ts";
-import { change, type Draft, logStep, startStep, statusStep, thisMachine } from "./remedies.ts";
+import { change, type Draft, inspect, logStep, startStep, statusStep, thisMachine } from "./remedies.ts";
 
 export function checkLearners(observation: Observation, { consistency }: ConsistencyOptions): Draft[] {
   return observation.members
@@ -69,6 +69,17 @@ function describe(
       evidence,
       advice: "It does not vote, compact, defragment or raise alarms. Keep it as long as you want to observe it.",
       steps: [inspection, removalStep(id, observation)],
+    };
+  }
+  if (!observation.members.some((other) => !other.isLearner && other.status !== undefined)) {
+    const advice = "Do not promote it before doctor has reached a voter: it may be on trial, or have other data.";
+    const summary = `The learner ${name} was not compared with a voter`;
+    return {
+      severity: "info",
+      summary,
+      evidence,
+      advice,
+      steps: [inspect(thisMachine, "Run doctor with a voter's endpoint.")],
     };
   }
   if (isBehind) {

@@ -181,7 +181,7 @@ export function checkReachability(observation: Observation): Draft[] {
     const finding = { check: "unreachable-member", severity: "warning", members: [name], evidence } as const;
     const catchUp = describeCatchUp(member, observation);
     if (catchUp !== undefined) {
-      const advice = "It serves when it has caught up. Stop no other member until then.";
+      const advice = `It serves when it has caught up.${isLearner ? "" : " Stop no other member until then."}`;
       const steps = [logStep(member, observation)];
       return [{ ...finding, summary: `${name} is catching up`, evidence: [catchUp], advice, steps }];
     }
@@ -211,7 +211,9 @@ export function checkReachability(observation: Observation): Draft[] {
       const steps = reviveSteps([member], observation).filter(({ risk }) => risk === "none" || risk === "low");
       return [{ ...finding, summary, advice, steps }];
     }
-    const advice = "Start the member. If its machine or its data is lost, replace it, which needs a quorum.";
+    const advice = isLearner
+      ? "Start the learner. If its machine or its data is lost, remove it and add it again as a learner."
+      : "Start the member. If its machine or its data is lost, replace it, which needs a quorum.";
     return [{ ...finding, summary: `${name} is unreachable`, advice, steps: reviveSteps([member], observation) }];
   });
 }

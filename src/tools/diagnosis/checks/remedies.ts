@@ -88,6 +88,10 @@ function joinStep(member: ObservedMember, { members }: Observation): Step {
   return change("low", hostOf(member), action, "It joins this cluster and receives the data from the leader.");
 }
 
+export function stopConsequence({ isLearner }: ObservedMember): string {
+  return `Its clients must reconnect, and ${isLearner ? "the quorum is not affected" : "it does not vote meanwhile"}. It keeps its data.`;
+}
+
 const restartAction = "Restart the member";
 
 /** @param condition - completes the sentence "Restart the member". */
@@ -96,12 +100,14 @@ export function restartStep(member: ObservedMember, observation: Observation, co
   const { restart, restartPod } = controlsOf(supervisor);
   const isShared = supervisor.kind === "distribution" && restartPod === undefined;
   const service = isShared ? " The node's API server restarts too." : "";
-  const consequence = `Its clients must reconnect, and it does not vote meanwhile. It keeps its data.${service}`;
+  const consequence = `${stopConsequence(member)}${service}`;
   return change("disruptive", hostOf(member), `${restartAction} ${condition}.`, consequence, restartPod ?? restart);
 }
 
 export function reconfigureStep(observation: Observation, setting: string, consequence: string): Step {
-  const { configuration } = controlsOf(supervisorOf(observation.members[0], observation));
+  const { members } = observation;
+  const voter = members.find(({ isLearner }) => !isLearner) ?? members[0];
+  const { configuration } = controlsOf(supervisorOf(voter, observation));
   const action = `Set ${setting} in ${configuration}, and restart one member at a time.`;
   return change("disruptive", "every member", action, consequence);
 }
@@ -127,6 +133,8 @@ export function replaceStep(member: ObservedMember, observation: Observation, co
     const loss = "Deletes its volume and every backup inside that pod. The new pod joins as a new member.";
     return change("destructive", kubectlMachine, action, loss);
   }
+  // `member replace` promotes the new member, so it would add a voter.
+  if (member.isLearner) return readdStep(member, observation, condition);
   return isRunning(member) || peerUrls.length === 0
     ? change("destructive", thisMachine, `Only ${condition}, replace it with quorate member replace.`, consequence)
     : change(
@@ -136,6 +144,28 @@ export function replaceStep(member: ObservedMember, observation: Observation, co
         consequence,
         plan,
       );
+}
+
+/** Uses etcdctl, because `quorate member replace` refuses without a majority, and promotes a learner. */
+export function readdStep(member: ObservedMember, observation: Observation, condition: string): Step {
+  const { id, name, peerUrls, isLearner } = member;
+  if (supervisorOf(member, observation).kind === "chart") return replaceStep(member, observation, condition);
+  const endpoint = observation.members.find(
+    (other) => other !== member && !other.isLearner && other.status !== undefined,
+  )?.endpoint;
+  const flags = `--peer-urls=${shellWord(peerUrls.join(","))}${isLearner ? " --learner" : ""}`;
+  const [remove, add] = [`remove ${id}`, `add ${/^\w[\w.-]*$/.test(name) ? name : "NAME"} ${flags}`].map((command) =>
+    connected(observation, `etcdctl member ${command}`, endpoint),
+  );
+  const action =
+    `Only ${condition}, and once the other members serve: run \`${remove}\`, stop ${name} and move its data directory away, ` +
+    `run \`${add}\`, and start ${name} with the settings that this prints.`;
+  return change(
+    "destructive",
+    hostOf(member),
+    action,
+    `It joins as a new ${isLearner ? "learner" : "member"}, and copies the leader's data.`,
+  );
 }
 
 const transferAction = (name: string): string => `Transfer leadership to ${name}.`;
@@ -175,10 +205,10 @@ export function downloadSteps({ shell: { pod } }: Observation): Step[] {
   return [change("low", kubectlMachine, action, consequence, downloadCommand(pod))];
 }
 
-/** A backup comes from one member: the leader, which has the newest data. */
+/** A backup comes from one voter: the leader, which has the newest data. */
 export function backupCommand(observation: Observation, directory: string = backupDirectoryOf(observation)): string {
   const { members } = observation;
-  const source = members.find(isLeader) ?? members.find(isRunning);
+  const source = members.find(isLeader) ?? members.find((member) => isRunning(member) && !member.isLearner);
   const save = connected(observation, `quorate backup save --dir ${shellWord(directory)}`, source?.endpoint);
   const bytes = Number(source?.status?.dbSize ?? 0n) + walReserveBytes;
   if (members.every((member) => !hasFullVolume(member) && volumeFreeBytesOf(member) >= bytes)) return save;

@@ -14,6 +14,7 @@ import { listNames, percent, shellWord, size } from "../text.ts";
 import { type ConsistencyOptions, keepHistoryAdvice, keepHistorySteps } from "./consistency.ts";
 import { connected } from "../shell.ts";
 import type { Step } from "../types.ts";
+import { isUpstream } from "./copies.ts";
 import { compactSteps, defragPreconditions, measuredHistoryOf, spaceStep } from "./history.ts";
 import {
   change,
@@ -69,11 +70,12 @@ function corruptSteps(ids: readonly string[], observation: Observation, options:
   const { members, isComplete } = observation;
   const named = members.filter(({ id }) => ids.includes(id));
   const { consistency } = options;
-  const compare = inspect(
-    thisMachine,
-    "Compare the hashes.",
-    connected(observation, "etcdctl endpoint hashkv --cluster"),
-  );
+  // A learner rejects the request, which would make the command fail.
+  const voters = members.flatMap(({ isLearner, endpoint }) => (isLearner ? [] : (endpoint ?? [])));
+  const hashes = members.some(({ isLearner }) => isLearner)
+    ? connected(observation, "etcdctl endpoint hashkv", voters)
+    : connected(observation, "etcdctl endpoint hashkv --cluster");
+  const compare = inspect(thisMachine, "Compare the hashes.", hashes);
   const relevant = members.filter((member) => !member.isLearner || named.includes(member));
   const isAlone = relevant.length === 1;
   const isEqual =
@@ -99,7 +101,13 @@ function corruptSteps(ids: readonly string[], observation: Observation, options:
     ...named
       .filter(({ health }) => health !== undefined)
       .map((member) => ({ ...restartStep(member, observation, repair), commands: [] })),
-    ...named.map((member) => replaceStep(member, observation, `if ${member.name} cannot repair itself`)),
+    ...named.map((member) =>
+      replaceStep(
+        member,
+        observation,
+        `if ${member.name} ${isUpstream(member) ? "differs from a majority with the right data" : "cannot repair itself"}`,
+      ),
+    ),
   ];
 }
 

@@ -142,6 +142,10 @@ function sampledRate({ points }: ObservedMember): number {
 }
 
 export function topStep(observation: Observation, action: string, flags: string): Step {
+  if (observation.members.every(({ health }) => health === undefined)) {
+    const all = "See the requests and errors by method, the traffic and the disk latency.";
+    return inspect(thisMachine, all, connected(observation, "quorate top --once"));
+  }
   return inspect(thisMachine, action, connected(observation, `quorate top --once ${flags}`));
 }
 
