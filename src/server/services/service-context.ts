@@ -53,6 +53,7 @@ const learnerMethods = new Set([
   "/etcdserverpb.Maintenance/Snapshot",
   "/etcdserverpb.Maintenance/Defragment",
   "/etcdserverpb.KV/Range",
+  "/quoratepb.Backup/TakeBase",
   "/quoratepb.Host/Describe",
   "/quoratepb.Space/Usage",
   "/quoratepb.Statistics/Load",

@@ -15,7 +15,7 @@ export const baseCommand: Command = {
   summary: "Takes a base of the continuous backup now",
   description:
     "Asks the member that uploads the continuous backup to reread its age recipients, upload a base and read it back. " +
-    "Any member passes the request on. The command waits for an hour, unless --command-timeout is given.",
+    "Any member passes the request on, and if the endpoint is upstream etcd, the other members are asked. The command waits for an hour, unless --command-timeout is given.",
   example: "quorate backup base --endpoints https://10.0.0.1:2379",
   exitCodes: { 1: "No base was taken." },
   run: takeBase,
@@ -37,13 +37,28 @@ async function takeBase(invocation: Invocation): Promise<void> {
   };
   const client = await connect(undefined, false);
   await request(client.call(methods.status, {}, { timeoutMs }));
-  const limit = { timeoutMs: flags.changed("command-timeout") ? timeoutMs : defaultTimeoutMs };
-  const taking = client.call(method, {}, limit).catch((error: unknown) => {
-    if (!(error instanceof ClientError) || error.code !== Code.Unimplemented) throw error;
-    throw new CommandFailure(
-      ExitCode.Error,
-      "the member runs upstream etcd or an earlier quorate: give the endpoint of another",
-    );
+  const limit = { mayBeMissing: true, timeoutMs: flags.changed("command-timeout") ? timeoutMs : defaultTimeoutMs };
+  const taking = client.call(method, {}, limit).catch(async (error: unknown) => {
+    if (!isUpstream(error)) throw error;
+    const { members } = await client.call(methods.memberList, {}, { timeoutMs });
+    for (const { clientURLs } of members.filter((member) => member.clientURLs.length > 0)) {
+      // A learner cannot log a user in.
+      const other = await connect(clientURLs, false, { token: client.token });
+      try {
+        if (
+          await other.call(methods.status, {}, { timeoutMs }).then(
+            () => true,
+            () => false,
+          )
+        )
+          return await other.call(method, {}, limit);
+      } catch (cause) {
+        if (!isUpstream(cause)) throw cause;
+      } finally {
+        other.close();
+      }
+    }
+    throw new CommandFailure(ExitCode.Error, "every member that responds runs upstream etcd or an earlier quorate");
   });
   const { url, timeline, recipients, isDisputed, ...numbers } = await request(taking);
   const [revision, size] = [Number(numbers.revision), Number(numbers.size)];
@@ -56,4 +71,8 @@ async function takeBase(invocation: Invocation): Promise<void> {
     `${terminalText(`Uploaded ${url} (revision ${revision}, ${humanSize(size)}, ${encryption})`)}\n`,
   );
   if (isDisputed) terminal.output.write("Disputed: the members' hashes differed, so this base may be corrupt\n");
+}
+
+function isUpstream(error: unknown): boolean {
+  return error instanceof ClientError && error.code === Code.Unimplemented;
 }

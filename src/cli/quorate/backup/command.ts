@@ -13,6 +13,7 @@ import { wantsJson } from "../output-format.ts";
 import { scanUpstreamFlag } from "../scan-flag.ts";
 import { adoptCommand } from "./adopt-command.ts";
 import { baseCommand } from "./base-command.ts";
+import { chooseSource } from "./choose-source.ts";
 import { encryptCommand } from "./encrypt-command.ts";
 import { directoryFlag, listCommand } from "./list-command.ts";
 import type { Coverage } from "./peer-comparison.ts";
@@ -30,6 +31,7 @@ export const backupCommand: Command = {
       name: "save",
       summary: "Saves a snapshot of one member, restores a copy and compares the copy with the member",
       description:
+        "Of several endpoints, a healthy voter is chosen, preferably a follower. " +
         "The file gets its final name only after the HashKV of the restored copy has matched the member's, and has been " +
         "compared with its peers'. Older backups are removed only then. If a peer's hash differs and none has a majority, " +
         "the retention limits are not applied. A backup that was not compared with a peer replaces the newest one that was only for lack of space. " +
@@ -74,20 +76,19 @@ async function save(invocation: Invocation): Promise<void> {
   const location = locationOf(flags.text("dir"), flags);
   const context = await openContext(invocation);
   const { connect, endpoints, timeoutMs } = context;
-  if (endpoints.length !== 1) {
-    throw badArguments(`a backup is taken from one member: specify one endpoint, not ${endpoints.length}`);
-  }
+  if (endpoints.length === 0) throw badArguments("--endpoints must name at least one endpoint");
+  const endpoint = endpoints.length === 1 ? endpoints[0] : await request(chooseSource(context, terminal.error));
   const log = new ConsoleLogger(terminal.error, "backup/save.ts");
   const host = { disk: new NodeDisk(log), clock: new NodeClock(), log };
   const retention = { count: Number(flags.integer("keep")), ageMs: 0 };
   const saveTo = async (directory: string, bucket?: ObjectStore): Promise<SavedBackup & Coverage> =>
     request(
       saveBackup(host, {
-        client: await connect(),
+        client: await connect([endpoint]),
         connect,
         httpGet: httpGetter(context),
         scansUpstream: flags.bool(scanUpstreamFlag.name),
-        endpoint: endpoints[0],
+        endpoint,
         directory,
         recipients,
         bucket,

@@ -1,5 +1,6 @@
 /** `quorate backup list`: the snapshots and the restorable windows of a repository. */
-import type { Backup } from "../../../backup/catalog.ts";
+import { isatty } from "node:tty";
+import type { Backup, BackupMetadata } from "../../../backup/catalog.ts";
 import { describePoint, formatTime, type Point } from "../../../backup/repository/repository.ts";
 import { listAllSnapshots } from "../../../backup/repository/snapshots.ts";
 import { relate } from "../../../backup/repository/lineage.ts";
@@ -14,11 +15,13 @@ import { readVerification, type Verification } from "../../../backup/repository/
 import { sampleWindows, scanWindows, type Windows } from "../../../backup/repository/windows.ts";
 import type { ObjectStore } from "../../../backup/store/object-store.ts";
 import { humanSize } from "../../../base/human-size.ts";
+import { printableText } from "../../../base/printable-text.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
 import { ConsoleLogger } from "../../shared/console-logger.ts";
 import { badArguments } from "../../shared/failure.ts";
 import { renderTable } from "../../shared/text-table.ts";
+import { columns } from "../columns.ts";
 import { s3Flags, withRepository } from "./repository-flags.ts";
 
 export const directoryFlag = {
@@ -31,8 +34,9 @@ export const directoryFlag = {
 
 export const listCommand: Command = {
   name: "list",
-  summary: "Lists the snapshots and the restorable windows of a repository, and when they were verified",
+  summary: "Lists the snapshots and the restorable windows of a repository, and how they were checked",
   description:
+    "Shows when each snapshot passed its test restore, and on a terminal or in a table whether it was compared with the member's peers. " +
     "Shows each timeline with its parent, its windows and its last write. In a long timeline, it checks the first " +
     "segments and those around the gaps that members have recorded; --scan lists all of them.",
   example: "quorate backup list --dir s3://backups/production",
@@ -67,14 +71,14 @@ async function list({ args, flags, terminal }: Invocation): Promise<void> {
   const { output } = terminal;
   if (format === "json") output.write(`${JSON.stringify([...timelines.map(timelineJson), ...backups])}\n`);
   else if (format === "table") {
-    if (backups.length > 0 || timelines.length === 0)
-      output.write(renderTable(["name", "revision", "size", "encrypted", "verified"], backups.map(rowOf)));
+    if (backups.length > 0 || timelines.length === 0) output.write(renderTable(headings, backups.map(tableRow)));
     if (timelines.length > 0)
       output.write(
         renderTable(["timeline", "cluster", "from", "to", "bases", "verified"], timelines.flatMap(windowRows)),
       );
   } else {
-    for (const backup of backups) output.write(`${rowOf(backup).join(", ")}\n`);
+    if (!isatty(1)) for (const backup of backups) output.write(`${rowOf(backup).join(", ")}\n`);
+    else output.write(columns([headings.map((name) => name.toUpperCase()), ...backups.map(tableRow)], headings.length));
     for (const timeline of timelines) output.write(timelineText(timeline));
   }
 }
@@ -95,6 +99,24 @@ async function readTimelines(store: ObjectStore, isScan: boolean): Promise<Liste
   return listed;
 }
 
+/** A test restore alone does not verify a snapshot, so the comparison has its own column. */
+const headings = ["name", "revision", "size", "encrypted", "test restore", "compared with peers"];
+
+function tableRow(backup: Backup): string[] {
+  const { facts } = backup;
+  return [...rowOf(backup).slice(0, -1), facts?.verifiedAt ?? "never", comparisonText(facts)].map((cell) =>
+    printableText(cell),
+  );
+}
+
+function comparisonText(facts: BackupMetadata | undefined): string {
+  if (facts === undefined) return "no";
+  if (facts.disputed === true) return "DISPUTED";
+  if (facts.uncompared !== true) return facts.peerUrls?.length === 1 ? "no peers" : "yes";
+  return facts.comparedRevision === undefined ? "no" : `up to revision ${facts.comparedRevision}`;
+}
+
+/** Programs read these fields. */
 function rowOf({ name, facts }: Backup): string[] {
   if (facts === undefined) return [name, "", "", String(name.endsWith(".age")), "never"];
   const { revision, size, recipients, verifiedAt, disputed } = facts;
