@@ -8,6 +8,7 @@ import { UnpackError } from "../../../offline/unpack/file-format.ts";
 import type { Disk } from "../../../platform/disk.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
 import type { BoltDb } from "../../../storage/bbolt/db.ts";
+import { restoreAdvice } from "../../../storage/bbolt/meta-pages.ts";
 import { type Decrypt, openSnapshotDatabase } from "../../shared/snapshot-database.ts";
 import type { Terminal } from "../../shared/terminal.ts";
 import { ToolLogger } from "../../shared/tool-logger.ts";
@@ -55,6 +56,8 @@ export async function readSnapshot<Result>(
   } catch (error) {
     db?.close();
     if (error instanceof UnpackError) throw error;
-    throw new Error(`cannot read ${path} as a snapshot: ${messageOf(error)}`, { cause: error });
+    // That advice is for a member's own database.
+    const problem = messageOf(error).replace(`; ${restoreAdvice}`, "");
+    throw new Error(`cannot read ${path} as a snapshot: ${problem}`, { cause: error });
   }
 }

@@ -141,7 +141,7 @@ function countsText({ keys, prefixes, isComplete }: KeyCounts, isProxy: boolean)
     `${server}\nIt has ${keys} keys${isComplete ? "" : "; not all of their prefixes were counted"}.\n\n` +
     columns([["PREFIX", "KEYS", "SHARE OF KEYS"], ...rows]) +
     (rows.length === 0 ? "" : "\n") +
-    "These are key counts, not sizes. For bytes, history and the largest keys, run:\n" +
-    "  quorate backup save backup.db && quorate space --snapshot backup.db\n"
+    "These are key counts, not sizes. For bytes, history and the largest keys,\n" +
+    "take a snapshot and run quorate space --snapshot FILE.\n"
   );
 }
