@@ -1,7 +1,8 @@
 /** The README's commands, as printed, in fresh clones. */
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { root } from "../support/process.ts";
 import { examplesOf, type Job, lacksRoot, Shell } from "./shell.ts";
 import { createProject, expectWorkingDependency, expectWorkingPrograms, greeting, importStatements } from "./usage.ts";
 
@@ -51,6 +52,12 @@ describe("the Install section", () => {
   test("the manual's examples work with every test runner", () => {
     const printed = shell.run(`node scripts/page-examples.mjs docs/reference/testing-library.md "${project}"`);
     expect(printed).not.toContain("skipped");
+  });
+
+  test("the README's test passes", () => {
+    const [, code, name] = /^```js\n(\/\/ (\S+)\n[^]*?)^```$/m.exec(readFileSync(join(root, "README.md"), "utf8"))!;
+    writeFileSync(join(project, name), code);
+    expect(shell.run(`node --test ${name}`, project)).toContain("pass 1");
   });
 
   test("the libraries work in Jest with jsdom", () => {

@@ -54,6 +54,10 @@ export class TrialCluster {
     return this.clientUrl(learnerAt);
   }
 
+  voterDir(at: number): string {
+    return this.#cluster.members[at].dataDir;
+  }
+
   clientUrl(at: number): string {
     return this.#cluster.members[at].endpoint;
   }
