@@ -1,5 +1,5 @@
 /**
- * Pages of users and roles. etcd has one request for each, and upstream passes it through the Raft log. So the requests are
+ * Pages of users and roles. etcd has one request for each, which passes through the Raft log. So the requests are
  * sent one at a time, and only for the page.
  */
 import { printableText } from "../../../base/printable-text.ts";

@@ -1,4 +1,4 @@
-/** The Access screen: users and roles with their key ranges. Upstream etcd logs each request in Raft, so it does not refresh automatically. */
+/** The Access screen: users and roles with their key ranges. Each request is a Raft entry, so it does not refresh automatically. */
 import { useState } from "preact/hooks";
 import type { AccountPage, PermittedRange, Role, User } from "../../api.ts";
 import { call } from "../client.ts";
