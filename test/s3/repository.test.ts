@@ -134,6 +134,25 @@ describe.each(serverNames)("%s", (name) => {
       expect(await scenario.restoredKeys()).toHaveLength(100);
     });
 
+    test("preflight finds a verified continuous backup, and then a newer snapshot", async () => {
+      const { url, flags } = scenario.target;
+      const member = await ServerProcess.start({
+        dataDir: join(scenario.folder, "uploader"),
+        args: [`--quorate-backup-url=${url}`, `--quorate-backup-s3-endpoint=${server.endpoint}`],
+        env: awsEnvironment,
+      });
+      try {
+        const run = async (...args: string[]) =>
+          (await quorate([...args, ...flags, `--dir=${url}`], { ETCDCTL_ENDPOINTS: member.endpoint })).stdout;
+        await eventually("the backup is verified", () => scenario.succeed("backup", "verify", url));
+        expect(await run("preflight")).toMatch(/^ok +the newest verified backup, timelines\//m);
+        await run("backup", "save");
+        expect(await run("preflight")).toMatch(/^ok +the newest verified backup, etcd-/m);
+      } finally {
+        await member.stop();
+      }
+    });
+
     test("saved and scheduled snapshots are uploaded, expired, verified, encrypted and restored", async () => {
       const { url, flags } = scenario.target;
       const identity = await generateIdentity();
