@@ -91,6 +91,8 @@ interface Corruption {
 
 const pageSize = 4096;
 const advice = /restore|replace|remove/;
+/** The remedy depends on the cluster, so the repair logs it. */
+const corruptWal = /the WAL of this member is corrupt/;
 
 const table: Corruption[] = [
   { what: "no corruption", damage: () => undefined },
@@ -101,12 +103,12 @@ const table: Corruption[] = [
   {
     what: "WAL: a byte flipped in the last record",
     damage: ({ wal, walEnd }) => flip(wal, walEnd - 2),
-    refusal: ({ wal }) => [new RegExp(wal), advice],
+    refusal: ({ wal }) => [new RegExp(wal), corruptWal],
   },
   {
     what: "WAL: the length of a record in the middle is corrupt",
     damage: ({ wal, walEnd }) => flip(wal, recordAtOrAfter(wal, walEnd / 2) + 4),
-    refusal: ({ wal }) => [new RegExp(wal), /offset \d+/, /length field/, advice],
+    refusal: ({ wal }) => [new RegExp(wal), /offset \d+/, /length field/, corruptWal],
   },
   {
     what: "WAL: the file is missing",
@@ -207,7 +209,7 @@ test.each(table)("$what", async ({ damage, refusal, warning }) => {
 });
 
 /** The last record, or a record with an all-zero sector, can look like a torn write. */
-test("WAL: a bit flip anywhere is rejected with its offset and a remedy, or looks like a torn write", () => {
+test("WAL: a bit flip anywhere is rejected with its offset, or looks like a torn write", () => {
   const files = copyOfIntact();
   const { disk, log } = testPlatform([]);
   const directory = dirname(files.wal);
@@ -227,7 +229,7 @@ test("WAL: a bit flip anywhere is rejected with its offset and a remedy, or look
         outcomes.harmless++;
       }
     } catch (error) {
-      for (const pattern of [new RegExp(files.wal), /offset \d+/, advice]) {
+      for (const pattern of [new RegExp(files.wal), /offset \d+/, corruptWal]) {
         expect((error as Error).message, `flipped at ${position}`).toMatch(pattern);
       }
       outcomes.refused++;
