@@ -5,10 +5,12 @@ import { generateIdentity, identityToRecipient } from "age-encryption";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { listBasesFolder } from "../../src/backup/repository/bases.ts";
 import { noteKey, type Segment, segmentKey } from "../../src/backup/repository/keys.ts";
+import { getMetadata } from "../../src/backup/repository/snapshots.ts";
 import { writeTimeline } from "../../src/backup/repository/timeline.ts";
 import { recordVerification } from "../../src/backup/repository/verification.ts";
 import { DirectoryStore } from "../../src/backup/store/directory-store.ts";
 import { StoreError } from "../../src/backup/store/object-store.ts";
+import { putJson } from "../../src/backup/store/transfer.ts";
 import { backupDirectoryFlags, readBackups } from "../../src/cli/quorate/doctor/backup-directory.ts";
 import { FlagSet } from "../../src/cli/shared/flags.ts";
 import { NodeDisk } from "../../src/platform/node/disk.ts";
@@ -272,6 +274,17 @@ test("doctor and preflight count a timeline while its verification holds, and no
   expect(await newest()).toBe(tomorrow);
   expect(await newest({ revision: revision + 1 })).toBeLessThanOrEqual(Date.now());
   expect(await newest({ clusterId: "1" })).toBeUndefined();
+  const read = () => readBackups(new NodeDisk(mute), flags, { clusterId: undefined, revision });
+  expect((await read()).newest?.isUncompared).toBe(false);
+  const [base] = (await listBasesFolder(scenario.store, await scenario.timeline())).bases;
+  await putJson(scenario.store, `${base.key}.json`, {
+    ...(await getMetadata(scenario.store, base.key)),
+    uncompared: true,
+  });
+  expect((await read()).newest?.isUncompared).toBe(true);
+  const denied = vi.spyOn(DirectoryStore.prototype, "children").mockRejectedValue(new StoreError("denied", false));
+  expect(await read()).toMatchObject({ newest: undefined, readError: "denied" });
+  denied.mockRestore();
   await record(tomorrow + 1, "a segment is corrupt");
   expect(await newest()).toBeUndefined();
 });

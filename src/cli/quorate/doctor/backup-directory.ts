@@ -3,11 +3,12 @@ import { join } from "node:path";
 import { inCreationOrder } from "../../../backup/backup-order.ts";
 import { type Backup, listBackups, retainedBy } from "../../../backup/catalog.ts";
 import { timelinesFolder } from "../../../backup/repository/keys.ts";
-import { listAllSnapshots } from "../../../backup/repository/snapshots.ts";
+import { getMetadata, listAllSnapshots } from "../../../backup/repository/snapshots.ts";
 import { summarizeReadable } from "../../../backup/repository/timeline-summary.ts";
 import { readVerification } from "../../../backup/repository/verification.ts";
-import type { ObjectStore } from "../../../backup/store/object-store.ts";
+import { type ObjectStore, StoreError } from "../../../backup/store/object-store.ts";
 import { keptUntilCompared } from "../../../backup/uncompared-backups.ts";
+import { printableText } from "../../../base/printable-text.ts";
 import type { Disk } from "../../../platform/disk.ts";
 import type { BackupDirectory, NewestBackup } from "../../../tools/diagnosis/checks/backups.ts";
 import type { FlagSet, FlagSpec } from "../../shared/flags.ts";
@@ -29,9 +30,15 @@ export async function readBackups(disk: Disk, flags: FlagSet, cluster: BackedUpC
   const local = location.kind === "directory" ? readBackupDirectory(disk, location.path, cluster.clusterId) : undefined;
   if (local !== undefined && !disk.exists(join(local.path, timelinesFolder))) return local;
   return withRepository(url, flags, { disk }, async ({ store }) => {
-    const snapshots = local ?? summarizeSnapshots(url, await listAllSnapshots(store), cluster.clusterId);
-    const all = [snapshots.newest ?? [], await verifiedTimelines(store, cluster)].flat();
-    return { ...snapshots, newest: all.sort((a, b) => b.createdAt - a.createdAt).at(0) };
+    let snapshots = local ?? { path: url, newest: undefined };
+    try {
+      if (local === undefined) snapshots = summarizeSnapshots(url, await listAllSnapshots(store), cluster.clusterId);
+      const all = [snapshots.newest ?? [], await verifiedTimelines(store, cluster)].flat();
+      return { ...snapshots, newest: all.sort((a, b) => b.createdAt - a.createdAt).at(0) };
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+      return { ...snapshots, readError: printableText(error.message) };
+    }
   });
 }
 
@@ -70,7 +77,9 @@ async function verifiedTimelines(
     const { attemptedMs, succeededMs } = await readVerification(store, timeline.id);
     if (succeededMs === 0 || attemptedMs > succeededMs) continue;
     const createdAt = last.revision === revision ? succeededMs : Math.min(succeededMs, last.timeMs);
-    verified.push({ name: `${timelinesFolder}${timeline.id}`, createdAt });
+    const record = await getMetadata(store, base.key);
+    const isUncompared = record === undefined || record.uncompared === true;
+    verified.push({ name: `${timelinesFolder}${timeline.id}`, createdAt, isUncompared });
   }
   return verified;
 }

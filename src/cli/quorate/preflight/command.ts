@@ -249,7 +249,8 @@ async function checkBackup(
   }
   const header = members.at(0)?.status.header;
   const cluster = { clusterId: header && hex(header.clusterId), revision: Number(header?.revision ?? 0n) };
-  const { newest } = await readBackups(disk, flags, cluster);
+  const { newest, readError } = await readBackups(disk, flags, cluster);
+  if (newest === undefined && readError !== undefined) return { verdict: "FAIL", text: readError };
   if (newest === undefined) {
     return {
       verdict: "FAIL",
@@ -260,7 +261,10 @@ async function checkBackup(
   const text = `the ${describeNewest(newest)}, ${newest.name}, is ${formatDuration(ageMs)} old`;
   return ageMs <= ageMaxMs
     ? { verdict: "ok", text }
-    : { verdict: "FAIL", text: `${text}, more than ${formatDuration(ageMaxMs)}` };
+    : {
+        verdict: "FAIL",
+        text: `${text}, more than ${formatDuration(ageMaxMs)}${readError === undefined ? "" : `; ${readError}`}`,
+      };
 }
 
 /** The checks that need the observations of `quorate doctor`, followed by its other findings as warnings. */

@@ -26,6 +26,8 @@ export interface BackupDirectory {
   readonly path: string;
   /** The newest snapshot or timeline of this cluster that has passed a test restore and is not disputed. */
   readonly newest: NewestBackup | undefined;
+  /** Why a part of the repository could not be read. It may hold a newer backup. */
+  readonly readError?: string;
   /** The backups that the retention keeps because a later one has a lower revision. */
   readonly beforeDrop?: readonly string[];
   /** The older backups that it keeps because the newest one was not compared with a peer. */
@@ -152,7 +154,11 @@ function checkScheduled(member: ObservedMember, observation: Observation, ageMax
   ];
 }
 
-function checkDirectory({ path, newest }: BackupDirectory, observation: Observation, ageMaxMs: number): Draft[] {
+function checkDirectory(
+  { path, newest, readError }: BackupDirectory,
+  observation: Observation,
+  ageMaxMs: number,
+): Draft[] {
   const now = observation.at;
   if (newest !== undefined && now - newest.createdAt <= ageMaxMs) return [];
   const directory = printableText(path);
@@ -163,7 +169,10 @@ function checkDirectory({ path, newest }: BackupDirectory, observation: Observat
         ? `The ${describeNewest(newest)} in ${directory} is ${duration(now - newest.createdAt)} old`
         : `${directory} has no verified backup of this cluster`,
       members: [],
-      evidence: newest ? [`${printableText(newest.name)}; the limit is ${duration(ageMaxMs)}`] : [],
+      evidence: [
+        newest ? `${printableText(newest.name)}; the limit is ${duration(ageMaxMs)}` : [],
+        readError ?? [],
+      ].flat(),
       advice: "Take a backup now, and check the job that should have taken one.",
       steps: backupSteps(observation, path),
     },
