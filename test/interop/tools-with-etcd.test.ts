@@ -4,9 +4,12 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import type { Client } from "../../src/client/tools/client.ts";
+import { NodeDisk } from "../../src/platform/node/disk.ts";
+import { mute } from "../../src/platform/quiet-logger.ts";
 import type { Diagnosis } from "../../src/tools/diagnosis/types.ts";
 import { put } from "../support/client.ts";
 import { eventually } from "../support/eventually.ts";
+import { flipBit } from "../support/flip-bit.ts";
 import { defaultTimeoutMs, root, type RunResult, type ServerProcess } from "../support/process.ts";
 import { TrialCluster } from "./trial-cluster.ts";
 import { releasesOr, titleFor, upstreamEtcd } from "./upstream-etcd.ts";
@@ -120,6 +123,19 @@ for (const release of releasesOr("3.7")) {
       expect(advice).not.toContain("member replace");
       expect(saved.code, saved.stderr).toBe(0);
       expect(saved.stderr).toContain(`Skipping ${cluster.learnerUrl}`);
+    });
+
+    test("a backup moves on from a follower that its peers show to be corrupt", async () => {
+      const { leader, header } = await client.call(methods.status, {});
+      const endpoint = cluster.clientUrl(2);
+      if (leader !== header?.memberId) await outputOf(`etcdctl move-leader ${header?.memberId.toString(16)}`);
+      await put(client, "/flipped", "a value that a disk will change");
+      await outputOf(`ETCDCTL_ENDPOINTS=${endpoint} etcdctl defrag`);
+      flipBit(new NodeDisk(mute), join(cluster.voterDir(2), "member/snap/db"), "a value that a disk will change");
+      const saved = await run(`ETCDCTL_ENDPOINTS=${endpoint},$ETCDCTL_ENDPOINTS quorate backup save --dir intact`);
+      expect(saved.code, saved.stderr).toBe(0);
+      expect(saved.stderr).toContain(`Warning: ${endpoint} is corrupt`);
+      expect(saved.stderr).toContain(`Backing up ${cluster.clientUrl(1)}`);
     });
 
     test("recover prints a plan", async () => {

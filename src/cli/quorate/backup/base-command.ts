@@ -1,5 +1,6 @@
 /** `quorate backup base`: takes a base of the continuous backup now. */
 import { humanSize } from "../../../base/human-size.ts";
+import { printableText } from "../../../base/printable-text.ts";
 import { terminalText } from "../../../base/terminal-text.ts";
 import { ClientError } from "../../../client/client-error.ts";
 import { Code } from "../../../wire/errors.ts";
@@ -41,24 +42,23 @@ async function takeBase(invocation: Invocation): Promise<void> {
   const taking = client.call(method, {}, limit).catch(async (error: unknown) => {
     if (!isUpstream(error)) throw error;
     const { members } = await client.call(methods.memberList, {}, { timeoutMs });
-    for (const { clientURLs } of members.filter((member) => member.clientURLs.length > 0)) {
+    const silent: string[] = [];
+    for (const { name, clientURLs } of members.filter((member) => member.clientURLs.length > 0)) {
       // A learner cannot log a user in.
       const other = await connect(clientURLs, false, { token: client.token });
       try {
-        if (
-          await other.call(methods.status, {}, { timeoutMs }).then(
-            () => true,
-            () => false,
-          )
-        )
-          return await other.call(method, {}, limit);
+        const status = await other.call(methods.status, {}, { timeoutMs }).catch(() => undefined);
+        if (status !== undefined) return await other.call(method, {}, limit);
+        silent.push(printableText(name));
       } catch (cause) {
         if (!isUpstream(cause)) throw cause;
       } finally {
         other.close();
       }
     }
-    throw new CommandFailure(ExitCode.Error, "every member that responds runs upstream etcd or an earlier quorate");
+    const cause = "every member that responds runs upstream etcd or an earlier quorate";
+    const absent = silent.length === 0 ? "" : `no response from ${silent.join(", ")}; `;
+    throw new CommandFailure(ExitCode.Error, absent + cause);
   });
   const { url, timeline, recipients, isDisputed, ...numbers } = await request(taking);
   const [revision, size] = [Number(numbers.revision), Number(numbers.size)];

@@ -8,7 +8,9 @@ import { printableEndpoint } from "../../../tools/diagnosis/text.ts";
 import { hasStalledDisk } from "../../../wire/data-dir-problems.ts";
 import type { StatusResponse } from "../../../wire/gen/etcdserverpb/rpc.ts";
 import type { Context } from "../../etcdctl/connect.ts";
+import { CommandFailure, ExitCode } from "../../shared/failure.ts";
 import type { Sink } from "../../shared/terminal.ts";
+import { CorruptSourceError } from "./peer-comparison.ts";
 
 interface Candidate {
   readonly endpoint: string;
@@ -17,9 +19,31 @@ interface Candidate {
   readonly isCurrent: boolean;
 }
 
-/** @throws {Error} if no endpoint is a voter that responds, or the endpoints belong to several clusters. */
-export async function chooseSource(context: Context, notes: Sink): Promise<string> {
-  const { endpoints } = context;
+/**
+ * Saves the fittest member, or the next one if its peers show that it is corrupt.
+ *
+ * @throws {Error} if no endpoint is a voter that responds, or the endpoints belong to several clusters.
+ */
+export async function saveFittest<T>(
+  context: Context,
+  notes: Sink,
+  save: (endpoint: string) => Promise<T>,
+): Promise<T> {
+  if (context.endpoints.length === 1) return save(context.endpoints[0]);
+  const sources = await rankSources(context, notes);
+  for (let at = 0; ; at++) {
+    notes.write(`Backing up ${printableEndpoint(sources[at])}\n`);
+    try {
+      return await save(sources[at]);
+    } catch (error) {
+      if (!(error instanceof CorruptSourceError) || at === sources.length - 1) throw error;
+      notes.write(`Warning: ${printableText(error.message)}\n`);
+    }
+  }
+}
+
+async function rankSources(context: Context, notes: Sink): Promise<string[]> {
+  const endpoints = [...new Set(context.endpoints)];
   const results = await Promise.allSettled(endpoints.map((endpoint) => probe(context, endpoint)));
   const candidates = results.flatMap((result) => (result.status === "fulfilled" ? result.value : []));
   const failures = results.flatMap((result, at) =>
@@ -27,13 +51,15 @@ export async function chooseSource(context: Context, notes: Sink): Promise<strin
       ? `${printableEndpoint(endpoints[at])}: ${printableText(messageOf(result.reason))}`
       : [],
   );
-  if (candidates.length === 0) throw new Error(["no endpoint can be backed up", ...failures].join("\n"));
+  if (candidates.length === 0) {
+    const reason: unknown = results.find((result) => result.status === "rejected")?.reason;
+    const exitCode = reason instanceof CommandFailure ? reason.exitCode : ExitCode.Error;
+    throw new CommandFailure(exitCode, ["no endpoint can be backed up", ...failures].join("\n"));
+  }
   const clusterIds = new Set(candidates.map(({ status }) => formatId(status.header?.clusterId ?? 0n)));
   if (clusterIds.size > 1) throw new Error(`the endpoints belong to different clusters: ${[...clusterIds].join(", ")}`);
-  const [{ endpoint }] = candidates.sort(byFitness);
   for (const failure of failures) notes.write(`Skipping ${failure}\n`);
-  notes.write(`Backing up ${printableEndpoint(endpoint)}\n`);
-  return endpoint;
+  return candidates.sort(byFitness).map(({ endpoint }) => endpoint);
 }
 
 async function probe({ connect, timeoutMs }: Context, endpoint: string): Promise<Candidate> {

@@ -13,7 +13,7 @@ import { wantsJson } from "../output-format.ts";
 import { scanUpstreamFlag } from "../scan-flag.ts";
 import { adoptCommand } from "./adopt-command.ts";
 import { baseCommand } from "./base-command.ts";
-import { chooseSource } from "./choose-source.ts";
+import { saveFittest } from "./choose-source.ts";
 import { encryptCommand } from "./encrypt-command.ts";
 import { directoryFlag, listCommand } from "./list-command.ts";
 import type { Coverage } from "./peer-comparison.ts";
@@ -77,24 +77,25 @@ async function save(invocation: Invocation): Promise<void> {
   const context = await openContext(invocation);
   const { connect, endpoints, timeoutMs } = context;
   if (endpoints.length === 0) throw badArguments("--endpoints must name at least one endpoint");
-  const endpoint = endpoints.length === 1 ? endpoints[0] : await request(chooseSource(context, terminal.error));
   const log = new ConsoleLogger(terminal.error, "backup/save.ts");
   const host = { disk: new NodeDisk(log), clock: new NodeClock(), log };
   const retention = { count: Number(flags.integer("keep")), ageMs: 0 };
-  const saveTo = async (directory: string, bucket?: ObjectStore): Promise<SavedBackup & Coverage> =>
+  const saveTo = (directory: string, bucket?: ObjectStore): Promise<SavedBackup & Coverage> =>
     request(
-      saveBackup(host, {
-        client: await connect([endpoint]),
-        connect,
-        httpGet: httpGetter(context),
-        scansUpstream: flags.bool(scanUpstreamFlag.name),
-        endpoint,
-        directory,
-        recipients,
-        bucket,
-        retention,
-        timeoutMs,
-      }),
+      saveFittest(context, terminal.error, async (endpoint) =>
+        saveBackup(host, {
+          client: await connect([endpoint]),
+          connect,
+          httpGet: httpGetter(context),
+          scansUpstream: flags.bool(scanUpstreamFlag.name),
+          endpoint,
+          directory,
+          recipients,
+          bucket,
+          retention,
+          timeoutMs,
+        }),
+      ),
     );
   const upload = (): Promise<SavedBackup & Coverage> =>
     withRepository(flags.text("dir"), flags, host, async ({ store }) => {
@@ -129,8 +130,9 @@ function verificationLines({
   const otherwise = omitsSource
     ? "and the file has the member's checksum"
     : "but compactions prevented a comparison with the member";
+  const isVerified = facts.uncompared !== true && facts.unconfirmed !== true && facts.disputed !== true;
   const lines = [
-    `${wasCompared || facts.uncompared !== true ? "Verified" : "Restorable"}: a restored copy has HashKV ${facts.hash} at revision ${facts.revision}, ${wasCompared ? "matching the member" : otherwise}`,
+    `${isVerified ? "Verified" : "Restorable"}: a restored copy has HashKV ${facts.hash} at revision ${facts.revision}, ${wasCompared ? "matching the member" : otherwise}`,
   ];
   if (comparedRevision !== undefined) lines.push(`Compared with its peers up to revision ${comparedRevision}`);
   else if (omitsPeers) lines.push("Not compared with its peers: no hash of a compaction is available");

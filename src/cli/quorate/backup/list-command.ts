@@ -74,12 +74,12 @@ async function list({ args, flags, terminal }: Invocation): Promise<void> {
     if (backups.length > 0 || timelines.length === 0) output.write(renderTable(headings, backups.map(tableRow)));
     if (timelines.length > 0)
       output.write(
-        renderTable(["timeline", "cluster", "from", "to", "bases", "verified"], timelines.flatMap(windowRows)),
+        renderTable(["timeline", "cluster", "from", "to", "bases", "test restore"], timelines.flatMap(windowRows)),
       );
   } else {
     if (!isatty(1)) for (const backup of backups) output.write(`${rowOf(backup).join(", ")}\n`);
     else output.write(columns([headings.map((name) => name.toUpperCase()), ...backups.map(tableRow)], headings.length));
-    for (const timeline of timelines) output.write(timelineText(timeline));
+    for (const timeline of timelines) output.write(timelineText(timeline, isatty(1) ? "test restore" : "verified"));
   }
 }
 
@@ -140,7 +140,8 @@ function windowRows({ timeline: { id, clusterId }, windows, verification, bases:
   ]);
 }
 
-function timelineText(listed: ListedTimeline): string {
+/** @param label - of the last replay. Programs read `verified`. */
+function timelineText(listed: ListedTimeline, label: string): string {
   const { timeline, windows, isComplete, verification, supersededBy } = listed;
   const ranges = windows.map(({ from, to, bases }) => {
     const encrypted = bases.some(({ isEncrypted }) => isEncrypted) ? ", encrypted" : "";
@@ -148,7 +149,7 @@ function timelineText(listed: ListedTimeline): string {
   });
   const body = ranges.join("  gap: changes are missing\n") || "  not restorable: it has no base\n";
   const lines = [
-    `verified: ${verifiedText(verification)}`,
+    `${label}: ${verifiedText(verification)}`,
     ...listed.notes.flatMap(noteText),
     ...listed.bases.flatMap((base) => (base.isDisputed === true ? `DISPUTED: the base at ${describePoint(base)}` : [])),
     `last write: ${describeLastWrite(listed)}`,

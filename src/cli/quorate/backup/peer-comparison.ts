@@ -13,6 +13,9 @@ import type { RestoreHost } from "../../../offline/restore/restore.ts";
 import type { Logger } from "../../../platform/logger.ts";
 import type { Member } from "../../../wire/gen/etcdserverpb/rpc.ts";
 
+/** A majority of independent members has other data than the source. */
+export class CorruptSourceError extends Error {}
+
 export interface RemoteMember {
   readonly client: Client;
   readonly endpoint: string;
@@ -99,10 +102,11 @@ export class BackupComparison {
       isDisputed ||= verdict === "none";
       if (verdictOf(peers, found) === "peers") {
         const difference = `its HashKV at revision ${found.revision} differs from that of a majority`;
+        const { endpoint } = this.#source;
+        if (verdict === "peers")
+          throw new CorruptSourceError(`${endpoint} is corrupt: ${difference}; back up another member, and ${advice}`);
         throw new Error(
-          verdict === "peers"
-            ? `${this.#source.endpoint} is corrupt: ${difference}; back up another member, and ${advice}`
-            : `${this.#source.endpoint} may be corrupt: ${difference}, which includes an unverified copy; run \`quorate doctor\``,
+          `${endpoint} may be corrupt: ${difference}, which includes an unverified copy; run \`quorate doctor\``,
         );
       }
       this.#log.warn("the members' data differs", { revision: found.revision, advice });
