@@ -51,6 +51,11 @@ const gains: Record<string, SlowDiskPlan> = {
   "a hang after one slow fsync": { ...base, phases: [healthy, late(700, 800), hang(20_000)], writers: spread },
   "fsyncs that begin to take 600 ms": { ...base, phases: [healthy, late(600, 20_000)], writers: steady },
   "fsyncs that begin to take 2 s": { ...base, phases: [healthy, late(2_000, 20_000)], writers: spread },
+  "fsyncs that vary from 2 to 5 s": {
+    ...base,
+    phases: [healthy, late(2_000, 5_000), late(5_000, 10_000), late(2_000, 5_000)],
+    writers: { ...spread, pauseMs: 300 },
+  },
   "a hang of 25 s": { ...base, phases: [hang(25_000)], writers: steady },
   "a hang of a leader": { ...base, role: "leader", phases: [hang(10_000)], writers: steady },
   "repeated hangs": { ...base, phases: [hang(3_000), slow(200_000, 500), hang(3_000)], writers: steady },

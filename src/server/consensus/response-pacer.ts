@@ -24,9 +24,10 @@ const RATE_MAX = 2_000;
 const RATE_MIN = 32;
 /** The share of the WAL's measured rate that is granted. The database writes the same bytes again, and the backlog must shrink. */
 const RATE_SHARE = 1 / 4;
-/** A WAL write shows the disk's bandwidth only if it is this large, and takes this much longer than the last small one. */
+/** A smaller WAL write shows the disk's latency. */
 const SLOW_WRITE_BYTES = 64 << 10;
-const SLOW_WRITE_MS = 500;
+/** A write shows the bandwidth if it exceeds the latency by this much. An fsync may also wait for the journal, or for the database's fsync. */
+const EXCESS = { latencies: 2.5, msMin: 500, msMax: 5_000 };
 /** The rate returns to its maximum with the first fast write this long after the last slow one. */
 const RECOVERY_MS = 30_000;
 /** Added to each delay. Otherwise a writer that has used up the credit would continue at the full rate on a disk that is not yet measured. */
@@ -119,7 +120,7 @@ export class ResponsePacer {
   #measure(bytes: number, tookMs: number): void {
     const rate = clamp((RATE_SHARE * bytes) / tookMs, RATE_MIN, RATE_MAX);
     if (bytes < SLOW_WRITE_BYTES) this.#latencyMs = tookMs;
-    if (tookMs - this.#latencyMs >= SLOW_WRITE_MS) {
+    if (tookMs - this.#latencyMs >= clamp(EXCESS.latencies * this.#latencyMs, EXCESS.msMin, EXCESS.msMax)) {
       this.#rate = rate;
       this.#slowWriteEndedMs = this.#nowMs;
     } else {
