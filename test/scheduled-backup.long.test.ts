@@ -91,7 +91,10 @@ test("backups are taken under concurrent writes, and the newest are retained", a
 
 test("a backup without a quorum is saved as unconfirmed, and counts as a failure", async () => {
   const readIndex: Member["readIndex"] = (done) => done(new EtcdError("timeout"));
-  const isolated = Object.create(member, { readIndex: { value: readIndex } }) as Member;
+  const isolated = Object.create(member, {
+    readIndex: { value: readIndex },
+    spaceGate: { value: member.spaceGate },
+  }) as Member;
   const scheduler = new BackupScheduler(settings(), isolated, realTool);
   scheduler.start();
   await eventually("a backup has ended", () => scheduler.successes + scheduler.failures >= 1);
@@ -108,7 +111,10 @@ class StoppedClock extends NodeClock {
 
 test("backups with the same second and revision, as from members that share a directory, do not overwrite each other", async () => {
   const platform = { ...member.platform, clock: new StoppedClock() };
-  const stopped = Object.create(member, { platform: { value: platform } }) as Member;
+  const stopped = Object.create(member, {
+    platform: { value: platform },
+    spaceGate: { value: member.spaceGate },
+  }) as Member;
   const names: string[] = [];
   for (let number = 0; number < 2; number++) names.push((await takeBackup(job({ member: stopped }))).name);
   expect(names[0]).toContain("-20260101T000000Z-");

@@ -135,7 +135,7 @@ describe.each(names)("%s", (name) => {
       await expect(Wal.open(disk, wal, from, options)).rejects.toMatchObject({
         name: "CorruptionError",
         path: join(wal, offline.wal.segments[0].name),
-        message: expect.stringMatching(/offset \d+: wal: crc mismatch; .*restore the member/),
+        message: expect.stringMatching(/offset \d+: wal: crc mismatch; the WAL of this member is corrupt/),
       });
       expect(disk.list(wal)).toEqual(before);
       return;
