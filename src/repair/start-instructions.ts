@@ -38,9 +38,9 @@ export function startInstructions(
   return [
     `Start it now on its machine, with ${hasRun ? "its existing" : "an empty"} data directory${files}:`,
     `  ${words.map(shellQuote).join(" ")}`,
-    ...(mayBeUpstream === true ? [upstreamInstruction(incoming, others)] : []),
     ...notes,
     ...(quotaBytes === undefined ? ["The members' quota cannot be read: use their --quota-backend-bytes."] : []),
+    ...(mayBeUpstream === true ? [upstreamInstruction(incoming, others)] : []),
     ...(hasRun
       ? [`It has run before. If its data is lost, first run \`${replaceCommand(incoming.name, incoming)}\`.`]
       : []),
