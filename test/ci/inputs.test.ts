@@ -59,7 +59,7 @@ describe.runIf(process.platform === "linux" && isCheckout)(".ci/inputs", () => {
     const product = ["src/raft/raft.ts", "bin/etcd", "deploy/helm/quorate/values.yaml", "scripts/build.mjs"];
     const tools = ["package-lock.json", ".ci/install-tools", ".ci/commands"];
     expect([...importsOf(listed(entries)), ...product, ...tools].filter((path) => !inputs.has(path))).toEqual([]);
-    const others = [".ci/steps", ".ci/run", "test/docs.test.ts", "src/raft/inflights.test.ts", "CONTRIBUTING.md"];
+    const others = [".ci/steps", ".ci/run", "test/ci/docs.test.ts", "src/raft/inflights.test.ts", "CONTRIBUTING.md"];
     expect(others.filter((path) => inputs.has(path))).toEqual([]);
   });
 

@@ -62,8 +62,8 @@ export const allowedSkips: readonly AllowedSkip[] = [
       "test/process/recover-remote.long.test.ts",
       "test/process/remount.long.test.ts",
       "test/process/system-call-filter.test.ts",
-      "test/scheduled-backup.long.test.ts",
-      "test/systemd-paths.test.ts",
+      "test/backup/scheduled-backup.long.test.ts",
+      "test/deploy/systemd-paths.test.ts",
     ],
   },
   {
@@ -86,7 +86,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
     "src/platform/node/network-tls.integration.test.ts",
     "test/cluster/discovery.long.test.ts",
     "test/cluster/proxied-peers.long.test.ts",
-    "test/deploy.test.ts",
+    "test/deploy/files.test.ts",
     "test/diagnosis/certificate-steps.test.ts",
     "test/diagnosis/member-findings.long.test.ts",
     "test/network-faults/seeds.test.ts",
@@ -114,8 +114,8 @@ export const allowedSkips: readonly AllowedSkip[] = [
   ]),
   without("script", "--version", [
     "test/diagnosis/member-findings.long.test.ts",
-    "test/password-prompt.test.ts",
-    "test/tools.test.ts",
+    "test/commands/password-prompt.test.ts",
+    "test/commands/tools.test.ts",
   ]),
   {
     reason: "FUSE or bindfs is not available",
@@ -136,7 +136,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
     files: ["test/process/system-call-filter.test.ts"],
   },
   without("go", "version", ["test/process/pprof.long.test.ts"]),
-  without("systemd-analyze", "--version", ["test/deploy.test.ts"]),
+  without("systemd-analyze", "--version", ["test/deploy/files.test.ts"]),
   {
     reason: "neither Debian nor conda-forge packages etcd-defrag, and not every Go module proxy serves it",
     applies: () => true,

@@ -3,7 +3,7 @@
  * See deploy/make-executables.sh.
  *
  * Whatever a module computes while it loads is the same in every run, so it must not read the time, random numbers or the
- * process's state; test/startup-snapshot.test.ts checks that. V8 draws a new hash seed at each start.
+ * process's state; test/commands/startup-snapshot.test.ts checks that. V8 draws a new hash seed at each start.
  */
 import { readFileSync } from "node:fs";
 import { setFlagsFromString, startupSnapshot } from "node:v8";

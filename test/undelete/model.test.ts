@@ -1,14 +1,14 @@
 /** Undelete against its model, on random histories of a member in virtual time. */
 import { expect, onTestFinished, test } from "vitest";
-import { methods } from "../src/client/methods.ts";
-import type { Client } from "../src/client/tools/client.ts";
-import { SeededRandom } from "../src/platform/virtual/index.ts";
-import { ClusterHistory } from "../src/tools/history/cluster-history.ts";
-import { type Archive, type History, isInRange, ownedKeyValue, prefixRange } from "../src/tools/history/history.ts";
-import type { KeyValue } from "../src/wire/gen/mvccpb/kv.ts";
-import { everyNth, fullOr } from "./support/counts.ts";
-import { runUndelete, UndeleteModel } from "./support/undelete-model.ts";
-import { VirtualFleet } from "./support/virtual-fleet.ts";
+import { methods } from "../../src/client/methods.ts";
+import type { Client } from "../../src/client/tools/client.ts";
+import { SeededRandom } from "../../src/platform/virtual/index.ts";
+import { ClusterHistory } from "../../src/tools/history/cluster-history.ts";
+import { type Archive, type History, isInRange, ownedKeyValue, prefixRange } from "../../src/tools/history/history.ts";
+import type { KeyValue } from "../../src/wire/gen/mvccpb/kv.ts";
+import { everyNth, fullOr } from "../support/counts.ts";
+import { runUndelete, UndeleteModel } from "../support/undelete-model.ts";
+import { VirtualFleet } from "../support/virtual-fleet.ts";
 
 const firstSeed = Number(process.env["QUORATE_SEED"] ?? 1);
 const seedCount = Number(process.env["QUORATE_SEEDS"] ?? fullOr(6, 1));

@@ -12,10 +12,10 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { methods } from "../src/client/methods.ts";
-import { withClient } from "./support/client.ts";
-import { program, removeFolder, runSync, ServerProcess, temporaryFolder, type RunResult } from "./support/process.ts";
-import { refusingPort } from "./support/refusing-port.ts";
+import { methods } from "../../src/client/methods.ts";
+import { withClient } from "../support/client.ts";
+import { program, removeFolder, runSync, ServerProcess, temporaryFolder, type RunResult } from "../support/process.ts";
+import { refusingPort } from "../support/refusing-port.ts";
 
 let folder: string;
 let server: ServerProcess;

@@ -11,7 +11,7 @@ import {
   runSync,
   ServerProcess,
   temporaryFolder,
-} from "./support/process.ts";
+} from "../support/process.ts";
 
 const hasScript = spawnSync("script", ["--version"]).error === undefined;
 

@@ -1,15 +1,15 @@
 /** `quorate history --from` and `undelete --from`: compacted history from a directory repository. */
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { closeClients } from "../src/cli/etcdctl/connect.ts";
-import { program } from "../src/cli/quorate/program.ts";
-import { methods } from "../src/client/methods.ts";
-import { prefixEnd } from "../src/base/bytes.ts";
-import { bytes, connect, get, put } from "./support/client.ts";
-import { runInProcess } from "./support/command-line.ts";
-import { eventually } from "./support/eventually.ts";
-import { program as executable, removeFolder, runAsync, ServerProcess, temporaryFolder } from "./support/process.ts";
-import type { UndeleteJson } from "./support/undelete-cases.ts";
+import { closeClients } from "../../src/cli/etcdctl/connect.ts";
+import { program } from "../../src/cli/quorate/program.ts";
+import { methods } from "../../src/client/methods.ts";
+import { prefixEnd } from "../../src/base/bytes.ts";
+import { bytes, connect, get, put } from "../support/client.ts";
+import { runInProcess } from "../support/command-line.ts";
+import { eventually } from "../support/eventually.ts";
+import { program as executable, removeFolder, runAsync, ServerProcess, temporaryFolder } from "../support/process.ts";
+import type { UndeleteJson } from "../support/undelete-cases.ts";
 
 interface Origin {
   readonly folder: string;

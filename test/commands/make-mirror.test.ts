@@ -1,8 +1,8 @@
 /** The destination keys of `etcdctl make-mirror`. */
 import { spawn } from "node:child_process";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { startEtcd, type TestEtcd } from "../src/testing/index.ts";
-import { program } from "./support/process.ts";
+import { startEtcd, type TestEtcd } from "../../src/testing/index.ts";
+import { program } from "../support/process.ts";
 
 let source: TestEtcd;
 beforeAll(async () => {

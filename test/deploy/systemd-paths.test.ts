@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { eventually } from "./support/eventually.ts";
+import { eventually } from "../support/eventually.ts";
 import {
   freePorts,
   memberFlags,
@@ -13,7 +13,7 @@ import {
   runAsync,
   ServerProcess,
   temporaryFolder,
-} from "./support/process.ts";
+} from "../support/process.ts";
 
 const unit = readFileSync(join(root, "deploy/etcd.service"), "utf8");
 const manual = readFileSync(join(root, "docs/operations/deployment.md"), "utf8");

@@ -5,19 +5,19 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { type Command, findCommand, shownCommands, shownFlags } from "../src/cli/shared/command.ts";
-import { helpText } from "../src/cli/shared/usage.ts";
-import { program as etcdctl } from "../src/cli/etcdctl/program.ts";
-import { program as etcdutl } from "../src/cli/etcdutl/program.ts";
-import { everyNth } from "./support/counts.ts";
-import { program, runSync } from "./support/process.ts";
+import { type Command, findCommand, shownCommands, shownFlags } from "../../src/cli/shared/command.ts";
+import { helpText } from "../../src/cli/shared/usage.ts";
+import { program as etcdctl } from "../../src/cli/etcdctl/program.ts";
+import { program as etcdutl } from "../../src/cli/etcdutl/program.ts";
+import { everyNth } from "../support/counts.ts";
+import { program, runSync } from "../support/process.ts";
 
 const programs = { etcdctl, etcdutl } as const;
 const names = ["etcdctl", "etcdutl"] as const;
 
 /** The recorded flags, as `name` or `name/shorthand`, by command path. */
 function recordedFlags(name: string): Record<string, string[]> {
-  const path = join(import.meta.dirname, "fixtures", "commands", `${name}.json`);
+  const path = join(import.meta.dirname, "../fixtures", "commands", `${name}.json`);
   return JSON.parse(readFileSync(path, "utf8")) as Record<string, string[]>;
 }
 

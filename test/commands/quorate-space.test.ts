@@ -1,10 +1,10 @@
 /** `quorate space` against a built member. */
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import type { Client } from "../src/client/tools/client.ts";
-import { methods } from "../src/client/methods.ts";
-import { put, withClient } from "./support/client.ts";
-import { type RunResult, program, removeFolder, runSync, ServerProcess, temporaryFolder } from "./support/process.ts";
+import type { Client } from "../../src/client/tools/client.ts";
+import { methods } from "../../src/client/methods.ts";
+import { put, withClient } from "../support/client.ts";
+import { type RunResult, program, removeFolder, runSync, ServerProcess, temporaryFolder } from "../support/process.ts";
 
 let folder: string;
 let server: ServerProcess;

@@ -2,7 +2,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
-import { removeFolder, root, runSync, temporaryFolder } from "./support/process.ts";
+import { removeFolder, root, runSync, temporaryFolder } from "../support/process.ts";
 
 const folder = temporaryFolder();
 afterAll(() => removeFolder(folder));

@@ -5,17 +5,17 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, describe, expect, test } from "vitest";
-import { runToCompletion } from "../src/base/steps.ts";
-import { AlarmType } from "../src/alarm/alarm-store.ts";
-import type { MemberConfig } from "../src/server/contract/config.ts";
-import type { Member } from "../src/server/contract/member.ts";
-import { startMember } from "../src/server/start-member.ts";
-import { memberConfig } from "../src/server/contract/config.ts";
-import { EtcdError } from "../src/wire/errors.ts";
-import { Permission } from "../src/wire/gen/authpb/auth.ts";
-import { fixtureText, removeDirectory, temporaryDirectory, unpackFixture } from "./support/fixture.ts";
-import { base64, dumpSha256, hashKv, historySha256, startReadyMember, testPlatform } from "./support/member.ts";
-import { protoToJson } from "./support/proto-json.ts";
+import { runToCompletion } from "../../src/base/steps.ts";
+import { AlarmType } from "../../src/alarm/alarm-store.ts";
+import type { MemberConfig } from "../../src/server/contract/config.ts";
+import type { Member } from "../../src/server/contract/member.ts";
+import { startMember } from "../../src/server/start-member.ts";
+import { memberConfig } from "../../src/server/contract/config.ts";
+import { EtcdError } from "../../src/wire/errors.ts";
+import { Permission } from "../../src/wire/gen/authpb/auth.ts";
+import { fixtureText, removeDirectory, temporaryDirectory, unpackFixture } from "../support/fixture.ts";
+import { base64, dumpSha256, hashKv, historySha256, startReadyMember, testPlatform } from "../support/member.ts";
+import { protoToJson } from "../support/proto-json.ts";
 
 interface Failure {
   readonly code?: number;
@@ -62,7 +62,7 @@ interface Expected {
 }
 
 const root = "data-dirs";
-const names = readdirSync(join(import.meta.dirname, "fixtures", root)).sort();
+const names = readdirSync(join(import.meta.dirname, "../fixtures", root)).sort();
 
 const startErrors: Record<string, RegExp> = {
   "db-both-metas-bad": /member\/snap\/db/,

@@ -4,12 +4,12 @@ import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { parse } from "yaml";
-import { parseArguments } from "../src/embed/settings/parse.ts";
-import { quorateVersion } from "../src/embed/version.ts";
-import { etcdVersion } from "../src/membership/version.ts";
-import { CertificateAuthority, certificatesMissing } from "./support/certificates.ts";
-import { citedPages, expectManual } from "./support/manual.ts";
-import { freePorts, program, removeFolder, root, runSync, temporaryFolder } from "./support/process.ts";
+import { parseArguments } from "../../src/embed/settings/parse.ts";
+import { quorateVersion } from "../../src/embed/version.ts";
+import { etcdVersion } from "../../src/membership/version.ts";
+import { CertificateAuthority, certificatesMissing } from "../support/certificates.ts";
+import { citedPages, expectManual } from "../support/manual.ts";
+import { freePorts, program, removeFolder, root, runSync, temporaryFolder } from "../support/process.ts";
 
 interface Probe {
   readonly httpGet: { readonly host: string; readonly path: string; readonly port: number; readonly scheme: string };

@@ -2,7 +2,7 @@
 import * as fs from "node:fs";
 import { dirname, join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { removeFolder, root, runAsync, runSync, temporaryFolder } from "./support/process.ts";
+import { removeFolder, root, runAsync, runSync, temporaryFolder } from "../support/process.ts";
 
 const tools = join(root, "dist", "tools");
 /** Prints "hit" or "miss". */

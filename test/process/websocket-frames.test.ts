@@ -1,9 +1,9 @@
 /** Every way in which a member produces a large response ends in one WebSocket frame. */
 import { Etcd3 } from "etcd3";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { Opcode } from "../src/http-api/gateway/websocket-frames.ts";
-import { startEtcd, type TestEtcd } from "../src/testing/index.ts";
-import { WebSocketClient } from "./gateway-transcripts/web-socket.ts";
+import { Opcode } from "../../src/http-api/gateway/websocket-frames.ts";
+import { startEtcd, type TestEtcd } from "../../src/testing/index.ts";
+import { WebSocketClient } from "../gateway-transcripts/web-socket.ts";
 
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
 const range = { key: base64("k/"), range_end: base64("k0") };

@@ -2,8 +2,8 @@
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { quorateVersion } from "../src/embed/version.ts";
-import { program, removeFolder, root, runSync, temporaryFolder } from "./support/process.ts";
+import { quorateVersion } from "../../src/embed/version.ts";
+import { program, removeFolder, root, runSync, temporaryFolder } from "../support/process.ts";
 
 let folder: string;
 

@@ -2,8 +2,8 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { readAlerts, readDashboard } from "./support/monitoring-files.ts";
-import { root } from "./support/process.ts";
+import { readAlerts, readDashboard } from "../support/monitoring-files.ts";
+import { root } from "../support/process.ts";
 
 test("each alert links to its own section of the troubleshooting page, and each section has an alert", () => {
   const page = "docs/operations/troubleshooting.md";

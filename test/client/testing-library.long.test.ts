@@ -2,7 +2,7 @@
 import { cpSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { type RunResult, program, removeFolder, root, runAsync, temporaryFolder } from "./support/process.ts";
+import { type RunResult, program, removeFolder, root, runAsync, temporaryFolder } from "../support/process.ts";
 
 /** The examples run several test runners sequentially. */
 const examplesMs = 240_000;

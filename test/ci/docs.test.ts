@@ -3,10 +3,10 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { brokenLinks } from "../scripts/docs/links.ts";
-import { table } from "../scripts/docs/markdown.ts";
-import { metricsPage } from "../scripts/docs/metrics.ts";
-import { startCluster } from "../src/testing/index.ts";
+import { brokenLinks } from "../../scripts/docs/links.ts";
+import { table } from "../../scripts/docs/markdown.ts";
+import { metricsPage } from "../../scripts/docs/metrics.ts";
+import { startCluster } from "../../src/testing/index.ts";
 
 test("reports links to missing files and headings, and missing paths", () => {
   const root = mkdtempSync(join(tmpdir(), "quorate-docs-"));

@@ -1,7 +1,7 @@
 /** The npm client `etcd3`, which uses grpc-js, against an in-process member from `quorate/testing`. */
 import { Etcd3, EtcdLockFailedError, type Watcher } from "etcd3";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { startEtcd, type TestEtcd } from "../src/testing/index.ts";
+import { startEtcd, type TestEtcd } from "../../src/testing/index.ts";
 
 let etcd: TestEtcd;
 let client: Etcd3;

@@ -2,8 +2,8 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { program, root } from "./support/process.ts";
-import { undeleteCases } from "./support/undelete-cases.ts";
+import { program, root } from "../support/process.ts";
+import { undeleteCases } from "../support/undelete-cases.ts";
 
 undeleteCases(() => program("etcd"));
 

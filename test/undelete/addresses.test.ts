@@ -1,13 +1,13 @@
 /** Undelete reserves the addresses of Services in the API server's bitmaps. test/control-plane checks them with the API server. */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { methods } from "../src/client/methods.ts";
-import type { Client } from "../src/client/tools/client.ts";
-import { ClusterHistory } from "../src/tools/history/cluster-history.ts";
-import { defaultLimits } from "../src/tools/undelete/batches.ts";
-import { keyBytes, prefixScope } from "../src/tools/undelete/scope.ts";
-import { carryOut, type Proposal, propose, selectKeys } from "../src/tools/undelete/undelete.ts";
-import { protobufObject } from "./support/kubernetes-values.ts";
-import { VirtualFleet } from "./support/virtual-fleet.ts";
+import { methods } from "../../src/client/methods.ts";
+import type { Client } from "../../src/client/tools/client.ts";
+import { ClusterHistory } from "../../src/tools/history/cluster-history.ts";
+import { defaultLimits } from "../../src/tools/undelete/batches.ts";
+import { keyBytes, prefixScope } from "../../src/tools/undelete/scope.ts";
+import { carryOut, type Proposal, propose, selectKeys } from "../../src/tools/undelete/undelete.ts";
+import { protobufObject } from "../support/kubernetes-values.ts";
+import { VirtualFleet } from "../support/virtual-fleet.ts";
 
 const options = { keepUids: false, detachLeases: false, limits: defaultLimits, timeoutMs: 30_000 };
 let fleet: VirtualFleet;
