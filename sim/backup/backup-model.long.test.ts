@@ -1,11 +1,11 @@
-/** `QUORATE_SEED=100 QUORATE_BACKUP_SEEDS=200 npm run test:long -- backup-model` runs other and more histories. */
+/** `QUORATE_SEED=100 QUORATE_RUNS=200 npm run test:long -- backup-model` runs other and more histories. */
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { BackupModel } from "./backup-model.ts";
 
 const firstSeed = Number(process.env["QUORATE_SEED"] ?? 1);
-const seeds = Array.from({ length: Number(process.env["QUORATE_BACKUP_SEEDS"] ?? 8) }, (_, at) => firstSeed + at);
+const seeds = Array.from({ length: Number(process.env["QUORATE_RUNS"] ?? 8) }, (_, at) => firstSeed + at);
 const steps = 50;
 const totals = new Map<string, number>();
 

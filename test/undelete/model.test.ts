@@ -11,7 +11,7 @@ import { runUndelete, UndeleteModel } from "../support/undelete-model.ts";
 import { VirtualFleet } from "../support/virtual-fleet.ts";
 
 const firstSeed = Number(process.env["QUORATE_SEED"] ?? 1);
-const seedCount = Number(process.env["QUORATE_SEEDS"] ?? fullOr(6, 1));
+const seedCount = Number(process.env["QUORATE_RUNS"] ?? fullOr(6, 1));
 /** 127: the only deletion is in a gap of the backup. 146, 174: a compaction divides a deletion while an older one is unfinished. */
 const regressionSeeds = [127, 146, 174];
 /** 31: a gap hides all deletions but those of locks. 33: one request deletes a key together with locks. */

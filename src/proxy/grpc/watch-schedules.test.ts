@@ -13,7 +13,7 @@ import { SeededRandom } from "../../platform/virtual/index.ts";
 import { WatchCreateRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
 
 const firstSeed = Number(process.env["QUORATE_SEED"] ?? 1);
-const seeds = Array.from({ length: Number(process.env["QUORATE_SEEDS"] ?? fullOr(12, 4)) }, (_, at) => firstSeed + at);
+const seeds = Array.from({ length: Number(process.env["QUORATE_RUNS"] ?? fullOr(12, 4)) }, (_, at) => firstSeed + at);
 
 async function start(seed: number) {
   const random = new SeededRandom(seed);

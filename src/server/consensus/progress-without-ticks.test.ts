@@ -12,7 +12,7 @@ import { SeededRandom, VirtualClock } from "../../platform/virtual/index.ts";
 import { memoryBudget } from "../contract/memory-budget.ts";
 
 const firstSeed = Number(process.env["QUORATE_SEED"] ?? 1);
-const rounds = Number(process.env["QUORATE_PROGRESS_ROUNDS"] ?? fullOr(60, 12));
+const rounds = Number(process.env["QUORATE_RUNS"] ?? fullOr(60, 12));
 /** Shorter timers model the latency of the disk. */
 const suspendedFromMs = 10;
 const lease = { ID: 1n, TTL: 1_000_000n };
