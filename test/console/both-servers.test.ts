@@ -14,6 +14,7 @@ import { issueCertificates } from "../support/cluster-tls.ts";
 import { eventually, TestCluster } from "../support/cluster.ts";
 import { restrictUsers, secretValue } from "../support/console-data.ts";
 import { ConsoleProcess } from "../support/console-process.ts";
+import { sampleOf } from "../support/nightly-files.ts";
 import { program, removeFolder, runAsync, temporaryFolder } from "../support/process.ts";
 import { expectAccessible, launchChromium, navigate, openPage, press, region, shows } from "./browser.ts";
 
@@ -50,7 +51,8 @@ async function runCommand(page: Page): Promise<void> {
   expect(await runAsync("bash", ["-c", script], env), command).toMatchObject({ code: 0 });
 }
 
-describe.each(["quorate", "etcd"])("%s", (product) => {
+// clusters.test.ts also opens every screen against upstream etcd.
+describe.each(sampleOf(["quorate", "etcd"]))("%s", (product) => {
   const server = (): string | undefined => (product === "etcd" ? requireUpstreamEtcd("3.6").etcd : undefined);
 
   async function startCluster(size = 1): Promise<[Client, TestCluster]> {

@@ -59,7 +59,7 @@ export function titleOf(cell: Cell): string {
 }
 
 /** The cells that failed in release 0.5.0 on real processes. */
-export const regressions: readonly Cell[] = [
+const regressions: readonly Cell[] = [
   "snapshot, follower, old, compacted, small, quorate, 3",
   "snapshot, leader, old, compacted, small, quorate, 3",
   "snapshot, leader, old, uncompacted, large, switched, 3",

@@ -6,6 +6,7 @@ import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
 import type { ControlPlane } from "../control-plane/control-plane.ts";
 import { awsEnvironment, bucket } from "../s3/servers.ts";
 import { eventually } from "../support/eventually.ts";
+import { isSample } from "../support/nightly-files.ts";
 import { program, runAsync } from "../support/process.ts";
 import { chart } from "./helm.ts";
 import type { Kubelet } from "./kubelet/kubelet.ts";
@@ -159,7 +160,10 @@ test("rolls all pods, and keeps the members and the certificates", async () => {
   await writer.expectNoLostWrites(3);
 });
 
-test("scales out to five without restarting a pod", async () => {
+// The default CI run ends here. It has src/repair/scale-in-plan.test.ts and sim/auto-join/restores.test.ts for the decisions below.
+const nightlyTest = isSample ? () => undefined : test;
+
+nightlyTest("scales out to five without restarting a pod", async () => {
   const pods = await db.pods();
   await db.apply("replicas=5");
   await db.waitForMembers(5);
@@ -169,7 +173,7 @@ test("scales out to five without restarting a pod", async () => {
 
 // A scale-in test failed once on an overloaded machine. The probable cause, two missing retries in `scale-in`, is fixed.
 // If this test fails without "is now the leader", check the pods' logs for an election right after `move-leader`.
-test("scales in to three, but only after the members were removed", async () => {
+nightlyTest("scales in to three, but only after the members were removed", async () => {
   const members = await db.waitForMembers(5);
   await expect(db.apply("replicas=3")).rejects.toThrow("db-3 is still a member");
   expect(await db.exec("quorate member scale-in 3 --dry-run")).toMatch(/\. remove db-4\n\d\. remove db-3\n$/);
@@ -192,7 +196,7 @@ test("scales in to three, but only after the members were removed", async () => 
   await writer.expectNoLostWrites(3);
 });
 
-test("scales out again on a retained volume, and checks a scale-in against the live StatefulSet", async () => {
+nightlyTest("scales out again on a retained volume, and checks a scale-in against the live StatefulSet", async () => {
   await db.kubectl("scale", "statefulset/db", "--replicas=4");
   // This ends the wait of 10 minutes after the removal.
   await logged("db-3", /to rejoin now, run `etcdctl member add db-3 --learner/);
@@ -206,7 +210,7 @@ test("scales out again on a retained volume, and checks a scale-in against the l
   await expect(db.apply(`forceScaleIn=4-to-3-at-revision-${version + 1}`)).rejects.toThrow("db-3 is still a member");
 });
 
-test("refuses a scale-in that it cannot check, unless the override names this revision", async () => {
+nightlyTest("refuses a scale-in that it cannot check, unless the override names this revision", async () => {
   await db.apply("replicas=4");
   await db.kubectl("scale", "statefulset/db", "--replicas=3");
   await db.waitForPods([true, true, true]);
@@ -221,7 +225,7 @@ test("refuses a scale-in that it cannot check, unless the override names this re
   await writer.expectNoLostWrites(3);
 });
 
-test("waits after the loss of all volumes, and restores the backup when told to", async () => {
+nightlyTest("waits after the loss of all volumes, and restores the backup when told to", async () => {
   await pauseUntilBackedUp();
   const lost = await db.pods();
   await db.kubectl("delete", "--wait=false", "pvc,pod", "--selector=app.kubernetes.io/instance=db");
@@ -239,7 +243,7 @@ test("waits after the loss of all volumes, and restores the backup when told to"
   expect(await db.exec("etcdctl auth status")).toContain("Authentication Status: true");
 });
 
-test("a restore value that stays set does not affect a replacement", async () => {
+nightlyTest("a restore value that stays set does not affect a replacement", async () => {
   const pods = await db.pods();
   await db.kubectl("delete", "--wait=false", "pvc/data-db-0", "pod/db-0");
   await db.waitForMembers(3, [pods[0]]);
@@ -249,7 +253,7 @@ test("a restore value that stays set does not affect a replacement", async () =>
   expect(report).toMatch(/db-0.*db-1.*db-2/s);
 });
 
-test("recovers the writes that only the backup has, with the command that the chart prints", async () => {
+nightlyTest("recovers the writes that only the backup has, with the command that the chart prints", async () => {
   // The rolling update stops only the last member, whose data then becomes outdated.
   const pods = await db.pods();
   const notes = await db.apply("maintenance=true", "restore.enabled=false");
@@ -271,7 +275,7 @@ test("recovers the writes that only the backup has, with the command that the ch
   await writer.expectNoLostWrites(3);
 });
 
-test("runs a single member without TLS, and with existing Secrets", async () => {
+nightlyTest("runs a single member without TLS, and with existing Secrets", async () => {
   const plain = new Release("etcd", plane, kubelet);
   await plain.apply(image, "replicas=1", "tls.mode=disabled");
   const own = new Release("own", plane, kubelet);
@@ -292,7 +296,7 @@ test("runs a single member without TLS, and with existing Secrets", async () => 
   }
 });
 
-test("a terminating pod leaves the client Service, but keeps its DNS name and its member", async () => {
+nightlyTest("a terminating pod leaves the client Service, but keeps its DNS name and its member", async () => {
   const plain = new Release("etcd", plane, kubelet);
   await plain.kubectl("delete", "--wait=false", "pod/etcd-0");
   await eventually("the client Service has no ready endpoint", () => kubelet.addressesOf("etcd").length === 0);
