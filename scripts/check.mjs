@@ -1,4 +1,4 @@
-// npm run check: formatter, linter with type-aware rules, types, layers, documentation, unused code, package shape.
+// npm run check: formatter, linter with type-aware rules, types, layers, documentation, map of the tests, unused code, package shape.
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { build, install, root } from "./setup.mjs";
@@ -13,6 +13,7 @@ const checks = [
   ["types of the console's page", bin("tsc"), ["--noEmit", "--project", "src/tools/console/page"]],
   ["layers", process.execPath, [join(root, "scripts", "check-layers.mjs")]],
   ["documentation", process.execPath, [join(root, "scripts", "run-ts.mjs"), "scripts/docs/main.ts", "--check"]],
+  ["map of the tests", bin("vitest"), ["run", "--project=integration", "test/ci/map.test.ts"]],
   ["unused code", bin("knip"), []],
   ["package", bin("publint"), ["--strict"]],
 ];

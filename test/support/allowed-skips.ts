@@ -35,7 +35,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
       "src/platform/node/non-blocking-write.integration.test.ts",
       "src/server/bootstrap/data-dir-lock.integration.test.ts",
       "test/backup/memory-limit.test.ts",
-      "test/ci/inputs.test.ts",
+      "test/ci/map.test.ts",
       "test/ci/run.test.ts",
       "test/ci/workflows.test.ts",
       "test/installation/release.test.ts",
@@ -127,7 +127,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
   {
     reason: "the sources are not a git checkout",
     applies: () => fails("git", "ls-files", "--error-unmatch", ".ci/run"),
-    files: ["test/ci/inputs.test.ts"],
+    files: ["test/ci/map.test.ts"],
   },
   without("python3", "--version", ["test/process/notify.test.ts"]),
   {
