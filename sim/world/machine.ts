@@ -14,10 +14,10 @@
  */
 // A member loads these on demand. They must be loaded already, because virtual time does not wait for the module loader.
 // oxlint-disable-next-line import/no-unassigned-import
-import "../../src/backup/continuous/continuous-backup.ts";
+import "../../src/backup/continuous/member-backup.ts";
 // oxlint-disable-next-line import/no-unassigned-import
 import "../../src/embed/auto-join-host.ts";
-import type { ContinuousBackup } from "../../src/backup/continuous/continuous-backup.ts";
+import type { MemberBackup } from "../../src/backup/continuous/member-backup.ts";
 import { asError } from "../../src/base/errors.ts";
 import { Failpoints } from "../../src/base/failpoints.ts";
 import { parseArguments } from "../../src/embed/settings/parse.ts";
@@ -118,7 +118,7 @@ export class Machine {
     return this.#process?.running?.member;
   }
 
-  get backup(): ContinuousBackup | undefined {
+  get backup(): MemberBackup | undefined {
     return this.#process?.running?.backups?.continuous;
   }
 

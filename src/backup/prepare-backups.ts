@@ -11,13 +11,14 @@ import type { BackupCounters } from "../server/contract/backup-counters.ts";
 import type { Member } from "../server/contract/member.ts";
 import type { BackupScheduler } from "./backup-scheduler.ts";
 import { type BackupSettings, type ContinuousSettings, resolveRecipients } from "./backup-settings.ts";
+import type { Parent } from "./backup-tool.ts";
 import { ChildMemory } from "./child-memory.ts";
 import type { BackupHost } from "./continuous/context.ts";
-import type { ContinuousBackup } from "./continuous/continuous-backup.ts";
+import type { MemberBackup } from "./continuous/member-backup.ts";
 
 export interface RunningBackups extends BackupCounters {
   readonly scheduled: BackupScheduler | undefined;
-  readonly continuous: ContinuousBackup | undefined;
+  readonly continuous: MemberBackup | undefined;
 }
 
 interface AllBackupSettings {
@@ -78,8 +79,8 @@ async function prepareContinuous(
   platform: Platform,
   memory: ChildMemory,
   hostOverride: BackupHost | undefined,
-): Promise<(member: Member) => ContinuousBackup> {
-  const { ContinuousBackup: Backup } = await import("./continuous/continuous-backup.ts");
+): Promise<(member: Member) => MemberBackup> {
+  const { MemberBackup: Backup } = await import("./continuous/member-backup.ts");
   const hostOf = hostOverride === undefined ? await prepareHost(settings, platform, memory) : () => hostOverride;
   return (member) => {
     const backup = new Backup(settings, member, hostOf(member));
@@ -88,11 +89,12 @@ async function prepareContinuous(
   };
 }
 
-async function prepareHost(
+/** Opens the store. @returns the host for a member with such a database. */
+export async function prepareHost(
   { location, recipientSources }: ContinuousSettings,
   platform: Platform,
   memory: ChildMemory,
-): Promise<(member: Member) => BackupHost> {
+): Promise<(member: Parent["member"]) => BackupHost> {
   const [{ createBackupTool, createVerifier }, { openStore }] = await Promise.all([
     import("./backup-tool.ts"),
     import("./store/open-store.ts"),

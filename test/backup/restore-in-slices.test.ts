@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { afterEach, expect, test } from "vitest";
-import { ContinuousBackup } from "../../src/backup/continuous/continuous-backup.ts";
+import { MemberBackup } from "../../src/backup/continuous/member-backup.ts";
 import { DirectoryStore } from "../../src/backup/store/directory-store.ts";
 import { getJson, putJson } from "../../src/backup/store/transfer.ts";
 import { drill } from "../../src/offline/restore/drill.ts";
@@ -28,7 +28,7 @@ async function backUp(compacts: boolean): Promise<DirectoryStore> {
   const location = { kind: "directory", path: "/repository" } as const;
   const retention = { count: 0, ageMs: 0 };
   const settings = { location, intervalMs: 1_000, baseIntervalMs: 3_600_000, retention, recipientSources: [] };
-  const backup = new ContinuousBackup(settings, member, {
+  const backup = new MemberBackup(settings, member, {
     store: new DirectoryStore(platform, location.path),
     compress: (bytes) => Promise.resolve(gzipSync(bytes)),
     recipients: () => Promise.resolve([]),

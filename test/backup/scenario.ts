@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { expect } from "vitest";
 import type { Retention } from "../../src/backup/catalog.ts";
-import { ContinuousBackup } from "../../src/backup/continuous/continuous-backup.ts";
+import { MemberBackup } from "../../src/backup/continuous/member-backup.ts";
 import { createEncrypter, encryptFile } from "../../src/backup/encrypt.ts";
 import type { Base, Segment } from "../../src/backup/repository/keys.ts";
 import { listBasesFolder } from "../../src/backup/repository/bases.ts";
@@ -50,7 +50,7 @@ export class Scenario {
   /** The server log of all members. */
   readonly lines: string[] = [];
   member!: Member;
-  backup!: ContinuousBackup;
+  backup!: MemberBackup;
   #isRunning = false;
   #restores = 0;
 
@@ -80,7 +80,7 @@ export class Scenario {
   }: BackupOptions = {}): Promise<void> {
     const { platform } = this.member;
     const { location } = this.target;
-    this.backup = new ContinuousBackup(
+    this.backup = new MemberBackup(
       { location, intervalMs: 10, baseIntervalMs, retention, recipientSources: recipients },
       this.member,
       {

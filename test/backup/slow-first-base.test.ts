@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { ContinuousBackup } from "../../src/backup/continuous/continuous-backup.ts";
+import { MemberBackup } from "../../src/backup/continuous/member-backup.ts";
 import { DirectoryStore } from "../../src/backup/store/directory-store.ts";
 import { drill } from "../../src/offline/restore/drill.ts";
 import { sleep } from "../../src/platform/sleep.ts";
@@ -26,11 +26,11 @@ test.each([
     onTestFinished(() => fleet.close());
     const drive = new VirtualDrive({ seed: 1 });
     const takingBase = new Set<string>();
-    const start = (name: string): ContinuousBackup => {
+    const start = (name: string): MemberBackup => {
       const member = memberOf(fleet, name);
       const { platform } = member;
       vi.spyOn(member.backend, "size", "get").mockReturnValue(databaseBytes);
-      const backup = new ContinuousBackup(settings, member, {
+      const backup = new MemberBackup(settings, member, {
         store: new DirectoryStore(
           { ...platform, disk: new VirtualDisk(drive, fleet.machine(name).platform!.clock) },
           location.path,

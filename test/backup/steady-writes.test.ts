@@ -4,7 +4,7 @@ import { gzipSync } from "node:zlib";
 import { afterEach, expect, test } from "vitest";
 import type { BackupTool } from "../../src/backup/backup-tool.ts";
 import { MemoryLimitError } from "../../src/backup/child-memory.ts";
-import { ContinuousBackup } from "../../src/backup/continuous/continuous-backup.ts";
+import { MemberBackup } from "../../src/backup/continuous/member-backup.ts";
 import { DirectoryStore } from "../../src/backup/store/directory-store.ts";
 import { takeBackup } from "../../src/backup/take-backup.ts";
 import { messageOf } from "../../src/base/errors.ts";
@@ -49,7 +49,7 @@ async function firstBase(bytesPerMs: number, syncMs: number) {
   disk.times.syncMs = syncMs;
   const location = { kind: "directory", path: "/repository" } as const;
   const settings = { location, intervalMs: 1_000, baseIntervalMs: 3_600_000, retention, recipientSources: [] };
-  const backup = new ContinuousBackup(settings, member, {
+  const backup = new MemberBackup(settings, member, {
     store: new DirectoryStore({ ...member.platform, disk }, location.path),
     compress: (bytes) => Promise.resolve(gzipSync(bytes, { level: 0 })),
     recipients: () => Promise.resolve([]),

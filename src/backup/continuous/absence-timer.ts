@@ -2,8 +2,7 @@
  * Measures how long a member may have missed the cluster's writes: it was paused, had no leader, or lagged.
  * A ReadIndex ends the absence, because the member has then applied everything that was committed before it.
  */
-import { promised } from "../../base/promised.ts";
-import type { Member } from "../../server/contract/member.ts";
+import type { SourceMember } from "./source.ts";
 
 /** Neither a tick nor a ReadIndex of a working member takes this long. */
 const promptMsMax = 2_000;
@@ -11,7 +10,7 @@ const promptMsMax = 2_000;
 const probeIntervalMs = 10_000;
 
 export class AbsenceTimer {
-  readonly #member: Member;
+  readonly #member: SourceMember;
   /** Monotonic times. The first is undefined while the member is up to date. */
   #sinceMs: number | undefined;
   #tickedMs: number;
@@ -19,7 +18,7 @@ export class AbsenceTimer {
   #isAsking = false;
   #hasJoined = false;
 
-  constructor(member: Member) {
+  constructor(member: SourceMember) {
     this.#member = member;
     this.#sinceMs = this.#tickedMs = this.#confirmedMs = member.platform.clock.monotonic();
   }
@@ -30,7 +29,7 @@ export class AbsenceTimer {
 
   /** Whether the entries that the member applies now may have been committed long ago. */
   get isCatchingUp(): boolean {
-    return (!this.#hasJoined || this.absentMs > promptMsMax) && !this.#isAlone;
+    return (!this.#hasJoined || this.absentMs > promptMsMax) && !this.#member.seesEveryCommit;
   }
 
   tick(): void {
@@ -41,17 +40,13 @@ export class AbsenceTimer {
     if (isInDoubt) this.#sinceMs ??= this.#tickedMs;
     this.#tickedMs = nowMs;
     if (this.#sinceMs === undefined || this.#isAsking || raft.leaderId === 0n) return;
-    if (this.#isAlone) return this.#confirm(nowMs);
+    if (this.#member.seesEveryCommit) return this.#confirm(nowMs);
     this.#isAsking = true;
-    void promised((done) => this.#member.readIndex(done))
+    void this.#member
+      .catchUp()
       .then(() => this.#confirm(nowMs))
       .catch(() => undefined)
       .finally(() => (this.#isAsking = false));
-  }
-
-  get #isAlone(): boolean {
-    const { membership, memberId } = this.#member;
-    return membership.voters().every(({ id }) => id === memberId);
   }
 
   /** The member has everything that was committed by `atMs`. */

@@ -17,32 +17,20 @@ import { peerUrlOf } from "../../peer/url-picker.ts";
 import { peerClientOptions } from "../../server/cluster/peer-client.ts";
 import type { TakenBase } from "../../server/contract/backup-counters.ts";
 import type { Member } from "../../server/contract/member.ts";
-import { parseSegmentKey, type Segment } from "../repository/keys.ts";
+import { parseSegmentKey } from "../repository/keys.ts";
 import { isKnown, type Origin, parseOrigin, readOrigin } from "../repository/origin.ts";
+import type { BackupReport, PeerReport, Peers } from "./peers.ts";
 
 const paths = { report: "/quorate/backup", origin: "/quorate/backup/origin" } as const;
 /** A frozen uploader delays the takeover by this much. */
 const reportTimeoutMs = 700;
-
-/** The state of a member that has a timeline. */
-export interface BackupReport {
-  readonly timeline: string;
-  /** The last segment that it knows to be in the repository. */
-  readonly head: Segment;
-  readonly isUploader: boolean;
-  /** @see TimelineState.version */
-  readonly version: string;
-}
-
-/** `absent`: the member lacks the endpoint. `silent`: it did not respond, or has no timeline. */
-export type PeerReport = BackupReport | "absent" | "silent";
 
 export interface BackupEndpoint {
   readonly report: () => BackupReport | undefined;
   readonly takeBase: () => Promise<TakenBase>;
 }
 
-export class BackupPeers {
+export class BackupPeers implements Peers {
   readonly #member: Member;
   readonly #dialer: HttpDialer;
   #origin: Origin = {};
@@ -166,17 +154,4 @@ function parseReport(body: Uint8Array): BackupReport | undefined {
   } catch {
     return undefined;
   }
-}
-
-/** Compares two hexadecimal member IDs. */
-export function isLower(id: string, other: string): boolean {
-  return BigInt(`0x${id}`) < BigInt(`0x${other}`);
-}
-
-/** The member with the lowest ID among those that claim the role. */
-export function uploaderIn(reports: ReadonlyMap<string, PeerReport>): { id: string; report: BackupReport } | undefined {
-  const claims = [...reports].flatMap(([id, report]) =>
-    typeof report !== "string" && report.isUploader ? { id, report } : [],
-  );
-  return claims.sort((a, b) => (isLower(a.id, b.id) ? -1 : 1))[0];
 }

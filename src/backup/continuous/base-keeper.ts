@@ -16,7 +16,6 @@ import { summarizeReadable, type TimelineSummary } from "../repository/timeline-
 import { manifestOf } from "../repository/timeline.ts";
 import { unlessPermanent } from "../store/object-store.ts";
 import { putFile, putJson } from "../store/transfer.ts";
-import { scratchDirOf, takeBackup } from "../take-backup.ts";
 import { type BackupContext, reportProblem, tickMs } from "./context.ts";
 import { TimelineChecker } from "./timeline-checker.ts";
 import type { TimelineFinder } from "./timeline-finder.ts";
@@ -198,17 +197,17 @@ export class BaseKeeper {
   }
 
   async #takeBase(head: Segment): Promise<TakenBase> {
-    const { store, member, tool, counters, log } = this.#context;
+    const { store, member, counters, log } = this.#context;
     const { disk } = member.platform;
     const { signal, timeline } = this.#state;
-    const directory = scratchDirOf(member, "base");
+    const directory = member.scratchDir;
     const { list: recipients } = await this.#context.recipients.current();
     try {
       await disk.removeAsync(directory, { recursive: true });
       const sinceBase = { ...this.#sinceBase };
       const retention = { count: 0, ageMs: 0 };
       const followsDispute = (await this.#previousBase())?.isDisputed === true;
-      const taken = await takeBackup({ member, tool, directory, recipients, retention, followsDispute, signal });
+      const taken = await member.takeSnapshot({ directory, recipients, retention, followsDispute, signal });
       const { name, facts, index, isDisputed } = taken;
       const { revision, size } = facts;
       await this.#state.refresh();
@@ -236,7 +235,7 @@ export class BaseKeeper {
       this.#sinceBase.bytes -= sinceBase.bytes;
       await this.#state.refresh();
       log.info("uploaded a base backup", { key, revision, size, hash: facts.hash });
-      member.events.record({ kind: "backup", level: "routine", summary: `Uploaded a base at revision ${revision}` });
+      member.events?.record({ kind: "backup", level: "routine", summary: `Uploaded a base at revision ${revision}` });
       if (isDisputed) reportProblem(this.#context, "the base is disputed, and may hold corrupt data", { key });
       return { url: `${store.url}/${key}`, timeline: timeline.id, revision, size, recipients, isDisputed };
     } finally {
@@ -295,7 +294,7 @@ export class BaseKeeper {
     const { key, timeMs } = bases[1];
     const { attemptedMs } = state.verification;
     if (key === this.#verifiedKey || (key !== this.#takenKey && attemptedMs > timeMs)) return true;
-    const scratch = scratchDirOf(member, "base");
+    const scratch = member.scratchDir;
     try {
       await disk.makeDirectoryAsync(scratch);
       await verifyNewest(state.timeline.id, scratch, state.signal);
@@ -322,7 +321,7 @@ export class BaseKeeper {
     const { log, member } = this.#context;
     const advice = "raise the memory limit, or run `quorate backup verify` regularly on another machine";
     log.warn("postponed the replay of the backup until it fits the memory limit", { error, advice });
-    member.events.record({
+    member.events?.record({
       kind: "backup",
       level: "problem",
       summary: `The backup was not replayed: ${error.message}`,

@@ -1,11 +1,11 @@
 /** The dependencies shared by the components of continuous backup. */
 import type { Logger } from "../../platform/logger.ts";
-import type { Member } from "../../server/contract/member.ts";
 import type { Entry } from "../../wire/raft/types.ts";
 import type { ContinuousSettings } from "../backup-settings.ts";
 import type { BackupTool, TimelineVerifier } from "../backup-tool.ts";
 import type { ObjectStore } from "../store/object-store.ts";
 import { Recipients } from "./recipients.ts";
+import type { SourceMember } from "./source.ts";
 
 /** The work that leaves the event loop or the process. The simulator replaces it. */
 export interface BackupHost {
@@ -17,8 +17,24 @@ export interface BackupHost {
   readonly verifyNewest: TimelineVerifier;
 }
 
-export interface BackupContext extends Omit<BackupHost, "recipients"> {
-  readonly member: Member;
+/** The part of the host that does not depend on where the member runs. */
+export interface UploadHost extends Omit<BackupHost, "tool"> {
+  /** Continues the counts of an earlier backup in this process. */
+  readonly counters?: UploadCounters;
+}
+
+export interface UploadCounters {
+  readonly failures: Record<"changes" | "base" | "retention", number>;
+  gaps: number;
+  uploadedBytes: number;
+}
+
+export function zeroCounters(): UploadCounters {
+  return { failures: { changes: 0, base: 0, retention: 0 }, gaps: 0, uploadedBytes: 0 };
+}
+
+export interface BackupContext extends Omit<UploadHost, "recipients"> {
+  readonly member: SourceMember;
   readonly settings: ContinuousSettings;
   readonly log: Logger;
   readonly recipients: Recipients;
@@ -26,17 +42,13 @@ export interface BackupContext extends Omit<BackupHost, "recipients"> {
   readonly readLog: (from: number, bytesMax: number) => Promise<readonly Entry[] | undefined>;
   /** Aborted when the member stops. */
   readonly signal: AbortSignal;
-  readonly counters: {
-    readonly failures: Record<"changes" | "base" | "retention", number>;
-    gaps: number;
-    uploadedBytes: number;
-  };
+  readonly counters: UploadCounters;
 }
 
 export function createContext(
   settings: ContinuousSettings,
-  member: Member,
-  host: BackupHost,
+  member: SourceMember,
+  host: UploadHost,
   signal: AbortSignal,
 ): BackupContext {
   let reading: Promise<unknown> = Promise.resolve();
@@ -47,7 +59,7 @@ export function createContext(
     signal,
     log: member.platform.log.withCaller("backup/continuous/continuous-backup.ts"),
     recipients: new Recipients(host.recipients, member.platform.clock),
-    counters: { failures: { changes: 0, base: 0, retention: 0 }, gaps: 0, uploadedBytes: 0 },
+    counters: host.counters ?? zeroCounters(),
     readLog(from, bytesMax) {
       const entries = reading.then(() => member.committedLog.read(from, bytesMax));
       reading = entries.then(() => undefined).catch(() => undefined);
@@ -57,14 +69,14 @@ export function createContext(
 }
 
 /** Members wait in the order of their IDs, so that usually only one of them acts. */
-export function rankOf({ membership, memberId }: Member): number {
+export function rankOf({ membership, memberId }: SourceMember): number {
   return membership.voters().filter(({ id }) => id < memberId).length;
 }
 
 /** Logs an error, and adds it to the member's event log. */
 export function reportProblem({ log, member }: BackupContext, message: string, fields: Record<string, unknown>): void {
   log.error(message, fields);
-  member.events.record({ kind: "backup", level: "problem", summary: message[0].toUpperCase() + message.slice(1) });
+  member.events?.record({ kind: "backup", level: "problem", summary: message[0].toUpperCase() + message.slice(1) });
 }
 
 /** The period of the backup loop. */

@@ -2,21 +2,18 @@
  * Continuous backup in one member: the loop that finds or starts the member's timeline, and follows it to a newer one. The
  * member leaves a timeline when the next entry is gone or the history differs. timeline-role.ts has the work inside one.
  */
-import { promised } from "../../base/promised.ts";
-import type { PeerServer } from "../../peer/server.ts";
 import type { Clock, Timer } from "../../platform/clock.ts";
 import { orTimeout } from "../../platform/or-timeout.ts";
 import { tryRemoveAsync } from "../../platform/try-remove.ts";
 import type { BackupProblem, ContinuousBackupCounters, TakenBase } from "../../server/contract/backup-counters.ts";
-import type { Member } from "../../server/contract/member.ts";
 import type { ContinuousSettings } from "../backup-settings.ts";
 import type { Base } from "../repository/keys.ts";
 import type { Point } from "../repository/repository.ts";
-import { scratchDirOf } from "../take-backup.ts";
-import { BackupPeers, type BackupReport, uploaderIn } from "./backup-peers.ts";
-import { type BackupContext, type BackupHost, createContext, tickMs, waitsOf } from "./context.ts";
+import { type BackupContext, createContext, tickMs, type UploadHost, waitsOf } from "./context.ts";
 import { LagTracker } from "./lag-tracker.ts";
+import { type BackupReport, uploaderIn } from "./peers.ts";
 import { SegmentWriter } from "./segment-writer.ts";
+import type { SourceMember } from "./source.ts";
 import { TimelineFinder, type TimelineHead } from "./timeline-finder.ts";
 import { newTimelineMs, type RoleParts, TimelineRole } from "./timeline-role.ts";
 import { TimelineStarter } from "./timeline-starter.ts";
@@ -35,7 +32,7 @@ const flushMsMax = 3_000;
 
 export class ContinuousBackup implements ContinuousBackupCounters {
   readonly #context: BackupContext;
-  readonly #member: Member;
+  readonly #member: SourceMember;
   readonly #clock: Clock;
   readonly #stopping = new AbortController();
   readonly #parts: RoleParts;
@@ -50,18 +47,16 @@ export class ContinuousBackup implements ContinuousBackupCounters {
   #refreshedMs = -Infinity;
   #changedMs = -Infinity;
 
-  constructor(settings: ContinuousSettings, member: Member, host: BackupHost) {
+  constructor(settings: ContinuousSettings, member: SourceMember, host: UploadHost) {
     const context = createContext(settings, member, host, this.#stopping.signal);
     const lag = new LagTracker(member);
-    const peers = new BackupPeers(member);
     this.#context = context;
     this.#member = member;
     this.#clock = member.platform.clock;
     this.#parts = {
       context,
       lag,
-      peers,
-      finder: new TimelineFinder(context, () => peers.origin()),
+      finder: new TimelineFinder(context),
       writer: new SegmentWriter(context, lag.journal),
       failures: new UploadFailures(context, lag),
       readRepository: () => this.#readRepository(),
@@ -116,28 +111,36 @@ export class ContinuousBackup implements ContinuousBackupCounters {
     this.#ticker = this.#clock.setTicker(() => this.#tick(), Math.min(tickMs, this.#context.settings.intervalMs));
     this.#context.log.info("continuous backup is enabled", { url: this.#context.store.url });
     // The peer that knows the origin may be gone when the store is first reached. A new timeline asks again.
-    this.#parts.peers.origin().catch(() => undefined);
+    this.#member.peers.origin().catch(() => undefined);
     // A member that was killed while it took a base left an unencrypted copy.
     this.#run(async () => {
-      await tryRemoveAsync(disk, scratchDirOf(this.#member, "base"), this.#context.log, { recursive: true });
+      await tryRemoveAsync(disk, this.#member.scratchDir, this.#context.log, { recursive: true });
       await this.#step();
     });
   }
 
-  registerPeerEndpoint(server: PeerServer): void {
-    this.#parts.peers.serve(server, { report: () => this.#report(), takeBase: () => this.#takeOwnBase() });
+  /** Undefined without a timeline. */
+  report(): BackupReport | undefined {
+    if (this.#role === undefined || this.#stopping.signal.aborted) return undefined;
+    const { state, head, isUploader } = this.#role;
+    return { timeline: state.timeline.id, head, isUploader, version: state.version };
   }
 
-  /** Has the uploader take a base now, so that it has the recipients of the segments. @throws {Error} */
+  /** Takes a base now, as the uploader. @throws {Error} */
   async takeBase(): Promise<TakenBase> {
-    const { peers } = this.#parts;
+    if (!this.isUploader) this.#requireRole().takeOver();
+    // Without a quorum, the local state is still worth saving.
+    if (this.#member.raft.leaderId !== 0n) await this.#member.catchUp().catch(() => undefined);
     const role = this.#requireRole();
-    if (!role.isUploader) {
-      const uploader = uploaderIn(await peers.poll());
-      if (uploader !== undefined) return peers.takeBase(uploader.id);
-      role.takeOver();
-    }
-    return this.#takeOwnBase();
+    return role.bases.takeNow(() => role.head);
+  }
+
+  /** Records that a replay gives another state than the member had at some time after `revision`. @throws {Error} */
+  async recordMismatch(revision: number): Promise<void> {
+    if (this.#role === undefined) return;
+    const { state, head } = this.#role;
+    const base = state.bases.findLast((each) => each.revision <= revision) ?? state.bases.at(0);
+    if (base !== undefined) await state.addNote({ kind: "mismatch", index: base.index, laterIndex: head.index });
   }
 
   /** Uploads the remaining changes, waiting a few seconds at most. */
@@ -156,7 +159,7 @@ export class ContinuousBackup implements ContinuousBackupCounters {
   abandon(): void {
     this.#ticker?.cancel();
     this.#parts.lag.stop();
-    this.#parts.peers.close();
+    this.#member.peers.close?.();
     this.#stopping.abort(new Error("the member is stopping"));
   }
 
@@ -166,23 +169,9 @@ export class ContinuousBackup implements ContinuousBackupCounters {
     return this.#role.isUploader ? this.#role.bases.anchor : this.#role.state.anchor(undefined);
   }
 
-  #report(): BackupReport | undefined {
-    if (this.#role === undefined || this.#stopping.signal.aborted) return undefined;
-    const { state, head, isUploader } = this.#role;
-    return { timeline: state.timeline.id, head, isUploader, version: state.version };
-  }
-
   #requireRole(): TimelineRole {
     if (this.#role !== undefined) return this.#role;
     throw new Error(`this member has no timeline in ${this.#context.store.url} yet; its server log has the cause`);
-  }
-
-  async #takeOwnBase(): Promise<TakenBase> {
-    // Without a quorum, the local state is still worth saving.
-    if (this.#member.raft.leaderId !== 0n)
-      await promised((done) => this.#member.readIndex(done)).catch(() => undefined);
-    const role = this.#requireRole();
-    return role.bases.takeNow(() => role.head);
   }
 
   #tick(): void {
@@ -211,7 +200,7 @@ export class ContinuousBackup implements ContinuousBackupCounters {
   async #survey(): Promise<void> {
     const role = this.#role;
     if (role === undefined) return this.#readRepository();
-    const polled = this.#parts.peers.poll();
+    const polled = this.#member.peers.poll();
     if (role.isUploader) {
       // An unreachable member must not delay the uploads.
       void polled.then((reports) => role.yieldToLowerId(reports));

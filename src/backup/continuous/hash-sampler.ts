@@ -1,6 +1,5 @@
 /** Periodically computes a HashKV for the next segment, so that verification can check the changes after the newest base. */
 import type { KeyValueHash } from "../../mvcc/hash.ts";
-import { hashMember } from "../take-backup.ts";
 import type { BackupContext } from "./context.ts";
 
 /** Hashing, with its pauses, takes at most this share of the time. */
@@ -55,7 +54,7 @@ export class HashSampler {
     const { clock } = member.platform;
     const startedMs = clock.monotonic();
     try {
-      this.#result = await hashMember(member, member.store.currentRevision, signal);
+      this.#result = await member.hashKv?.(signal);
     } catch (error) {
       if (!signal.aborted) log.warn("failed to compute HashKV for the backup", { error });
     }

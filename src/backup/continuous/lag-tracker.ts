@@ -1,20 +1,20 @@
 /** Follows the applied entries that are not yet in the repository. All durations are monotonic. */
-import type { Member } from "../../server/contract/member.ts";
 import { isRequest } from "../repository/segment.ts";
 import { AbsenceTimer } from "./absence-timer.ts";
 import { ApplyJournal } from "./apply-journal.ts";
+import type { SourceMember } from "./source.ts";
 
 /** An election takes less. */
 const absentMsMin = 5_000;
 
 export class LagTracker {
   readonly journal = new ApplyJournal();
-  readonly #member: Member;
+  readonly #member: SourceMember;
   readonly #absence: AbsenceTimer;
   #seenIndex = 0;
   #uploadedIndex = 0;
 
-  constructor(member: Member) {
+  constructor(member: SourceMember) {
     this.#member = member;
     this.#absence = new AbsenceTimer(member);
   }

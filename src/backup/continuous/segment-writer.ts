@@ -158,6 +158,7 @@ export class SegmentWriter {
 
   /** Reads until the entries include a request, or end at `last`. */
   async #read(first: number, last: number): Promise<Entry[] | undefined> {
+    if (first < this.#context.member.firstUploadableIndex) return undefined;
     let entries: Entry[] = [];
     while (first + entries.length <= last && !entries.some(isRequest)) {
       const from = first + entries.length;

@@ -2,7 +2,6 @@
  * Finds the timeline that a member's history continues. The cluster ID cannot decide it: a restore, a forced new cluster
  * and a new bootstrap may all keep the ID. A timeline matches if its last entry is in this member's log.
  */
-import { promised } from "../../base/promised.ts";
 import { formatId } from "../../membership/member.ts";
 import { listBasesFolder } from "../repository/bases.ts";
 import type { Segment } from "../repository/keys.ts";
@@ -40,7 +39,6 @@ export interface Search {
 
 export class TimelineFinder {
   readonly #context: BackupContext;
-  readonly #origin: () => Promise<Origin>;
   /** Null for a manifest that this release cannot read. */
   readonly #manifests = new Map<string, Timeline | null>();
   readonly #different = new Set<string>();
@@ -48,8 +46,7 @@ export class TimelineFinder {
   /** The newest timeline that this member lacks the entries to continue. */
   #unreachable: TimelineHead | undefined;
 
-  constructor(context: BackupContext, origin: () => Promise<Origin>) {
-    this.#origin = origin;
+  constructor(context: BackupContext) {
     this.#context = context;
   }
 
@@ -100,7 +97,7 @@ export class TimelineFinder {
   ): Promise<"same" | "different" | "unknown"> {
     const { member } = this.#context;
     // After a linearizable read this member has applied everything that any member of its cluster has uploaded.
-    if (index > member.raft.appliedIndex) await promised((done) => member.readIndex(done));
+    if (index > member.raft.appliedIndex) await member.catchUp();
     if (index <= member.raft.appliedIndex) {
       if (fingerprint === undefined) return "unknown";
       const entry = (await this.#context.readLog(index, 1))?.[0];
@@ -117,7 +114,7 @@ export class TimelineFinder {
     const { store, member, signal } = this.#context;
     const { clock, random } = member.platform;
     const number = this.#ids.reduce((highest, id) => Math.max(highest, Number.parseInt(id)), 0) + 1;
-    const origin = await this.#origin();
+    const origin = await member.peers.origin();
     const parent = this.#parent(origin.parent);
     const timeline = {
       id: `${String(number).padStart(6, "0")}-${Buffer.from(random.bytes(4)).toString("hex")}`,
@@ -149,7 +146,8 @@ export class TimelineFinder {
 
   /** False if a received snapshot replaced the entries between `head` and the next request. */
   async #canContinue(head: Segment): Promise<boolean> {
-    const { raft } = this.#context.member;
+    const { raft, firstUploadableIndex } = this.#context.member;
+    if (head.index + 1 < firstUploadableIndex) return false;
     for (let index = head.index + 1; index <= raft.appliedIndex; index++) {
       const entries = await this.#context.readLog(index, 1);
       if (entries === undefined) return false;

@@ -13,10 +13,10 @@ import type { Clock } from "../../platform/clock.ts";
 import type { Segment } from "../repository/keys.ts";
 import { listSegments } from "../repository/segment-listing.ts";
 import { Backfill } from "./backfill.ts";
-import { type BackupPeers, isLower, type PeerReport, uploaderIn } from "./backup-peers.ts";
 import { BaseKeeper } from "./base-keeper.ts";
 import { type BackupContext, tickMs, waitsOf } from "./context.ts";
 import type { LagTracker } from "./lag-tracker.ts";
+import { isLower, type PeerReport, uploaderIn } from "./peers.ts";
 import type { SegmentWriter } from "./segment-writer.ts";
 import type { TimelineFinder } from "./timeline-finder.ts";
 import type { TimelineState } from "./timeline-state.ts";
@@ -38,7 +38,6 @@ const sharedTimeline = "another cluster with the same ID writes to it";
 export interface RoleParts {
   readonly context: BackupContext;
   readonly lag: LagTracker;
-  readonly peers: BackupPeers;
   readonly finder: TimelineFinder;
   readonly writer: SegmentWriter;
   readonly failures: UploadFailures;
@@ -134,7 +133,7 @@ export class TimelineRole {
   }
 
   async #standBy(): Promise<void> {
-    const { context, lag, peers, readRepository } = this.#parts;
+    const { context, lag, readRepository } = this.#parts;
     const { rankMs, takeoverMs } = waitsOf(context);
     const nowMs = this.#clock.monotonic();
     const baselessMsMax = baseless.msMin + baseless.passes * databaseScanMs(context.member.backend.size);
@@ -142,7 +141,7 @@ export class TimelineRole {
     const isNeeded = (): boolean => isBaseless || lag.backlogMs > takeoverMs;
     if (nowMs < this.#nextTakeoverMs || !isNeeded()) return;
     const { head } = this;
-    const report = await peers.reportOf(head.member);
+    const report = await context.member.peers.reportOf(head.member);
     if (typeof report !== "string" && report.timeline === this.state.timeline.id) this.#advance(report.head);
     if (this.head === head) await this.#listNewSegments();
     if (this.#isClosed || !isNeeded()) return;
