@@ -6,7 +6,7 @@ import { removeFolder, temporaryFolder } from "../../../test/support/process.ts"
 import { promised } from "../../base/promised.ts";
 import { SeededRandom } from "../../platform/virtual/random.ts";
 import { createConfState, EntryType } from "../../wire/raft/types.ts";
-import { CommittedReader } from "./committed-reader.ts";
+import { CommittedReader, type LogPosition } from "./committed-reader.ts";
 import { Wal } from "./wal.ts";
 
 const { disk, clock, log } = testPlatform();
@@ -93,4 +93,36 @@ test("reads are bounded, cross segments, and report a purged entry", async () =>
     ),
   );
   expect(await read(1)).toBeUndefined();
+});
+
+async function follow(from: number, committed?: LogPosition): Promise<string[] | undefined> {
+  return (await reader.follow(from, Infinity, committed))?.map(({ term, index }) => `${index}@${term}`);
+}
+
+test("a commit that another process reports applies only to an entry of its term", async () => {
+  await save(1, [1, 2, 3], 1);
+  expect(await follow(2, { index: 3, term: 2 })).toEqual([]);
+  await save(2, [3], 1);
+  expect(await follow(2, { index: 3, term: 2 })).toEqual(["2@1", "3@2"]);
+});
+
+test("following tells an entry that is not written yet from one that a snapshot replaced", async () => {
+  await save(1, [1], 1);
+  expect([await follow(2), await reader.reaches(1), await reader.reaches(2)]).toEqual([[], true, false]);
+  await promised((done) => wal.saveSnapshot({ index: 5, term: 2, confState: createConfState() }, done));
+  expect([await follow(2), await follow(6), await reader.reaches(5)]).toEqual([undefined, [], true]);
+});
+
+test("a record is not found in another WAL with the same layout", async () => {
+  await save(1, [1], 1);
+  await follow(1);
+  const record = reader.lastRecord!;
+  await save(1, [2], 2);
+  expect(await reader.hasRecord(record)).toBe(true);
+  await wal.close();
+  removeFolder(join(folder, "wal"));
+  expect(await reader.hasRecord(record)).toBe(false);
+  wal = await Wal.create(disk, join(folder, "wal"), Uint8Array.of(1), { clock, log, segmentSize: 1 << 20 });
+  await save(1, [1], 1);
+  expect(await reader.hasRecord(record)).toBe(false);
 });

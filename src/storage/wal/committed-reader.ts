@@ -5,9 +5,9 @@
  * leader sent commits an index without the entries before it: pending entries count only if they lead to that snapshot.
  */
 import { join } from "node:path";
-import { copyBytes } from "../../base/bytes.ts";
+import { copyBytes, equalBytes } from "../../base/bytes.ts";
 import { updateCrc32c } from "../../base/crc32c.ts";
-import { type Disk, DiskError } from "../../platform/disk.ts";
+import { type Disk, DiskError, type DiskFile } from "../../platform/disk.ts";
 import { decodeEntry, decodeHardState } from "../../wire/raft/entry-codec.ts";
 import { RaftDecodeError } from "../../wire/raft/reader.ts";
 import type { Entry } from "../../wire/raft/types.ts";
@@ -16,6 +16,20 @@ import { parseSegmentName, type SegmentName } from "./segment.ts";
 import { decodeWalSnapshot } from "./wal-snapshot.ts";
 
 const positionsMax = 256;
+/** A record's frame, type and checksum. No record is shorter. */
+const recordStartBytes = 16;
+
+export interface LogPosition {
+  readonly index: number;
+  readonly term: number;
+}
+
+/** Identifies a record. Its checksum covers all earlier records, so it identifies those too. */
+export interface RecordMark {
+  readonly segment: string;
+  readonly offset: number;
+  readonly start: Uint8Array;
+}
 
 /** A place between two records. */
 interface Position {
@@ -31,14 +45,19 @@ interface Position {
  * recent position if it can, and otherwise at the start of a segment.
  */
 export class CommittedReader {
+  /** The last record that was read. */
+  lastRecord: RecordMark | undefined;
   readonly #disk: Disk;
   readonly #directory: string;
   readonly #chunkBytes: number;
   readonly #record: RecordView = { type: 0, crc: 0, dataStart: 0, dataEnd: 0 };
   #segment: SegmentName | undefined;
   #offset = 0;
+  /** Where the record before `#offset` begins. */
+  #recordOffset = 0;
   #crc = 0;
   #lastIndex = 0;
+  #snapshotIndex = 0;
   /** Where the latest chunks began, oldest first. */
   #positions: Position[] = [];
   /** Entries before this index are skipped. */
@@ -59,9 +78,60 @@ export class CommittedReader {
    * commit of `from` is not in the WAL yet, and undefined if the entry was purged, replaced by a snapshot or is corrupt.
    */
   async read(from: number, bytesMax: number): Promise<Entry[] | undefined> {
+    return (await this.#load(from, bytesMax)) ? this.#take(from) : undefined;
+  }
+
+  /**
+   * Like {@link read}, for a process that does not write the WAL. The result is also empty if `from` is not written yet.
+   *
+   * @param committed - an entry that is known to be committed. An entry with its index and another term is not.
+   */
+  async follow(from: number, bytesMax: number, committed?: LogPosition): Promise<Entry[] | undefined> {
+    if (!(await this.#load(from, bytesMax))) return undefined;
+    if (committed !== undefined && this.#isPending(committed)) this.#commit(committed.index);
+    return this.#endIndex < from ? [] : this.#take(from);
+  }
+
+  /** Whether the WAL has come as far as `index`, with or without a commit. */
+  async reaches(index: number): Promise<boolean> {
+    return !(await this.#load(index, 1)) || this.#endIndex >= index;
+  }
+
+  /** Whether the files still hold a record. May be called during a read. */
+  async hasRecord({ segment, offset, start }: RecordMark): Promise<boolean> {
+    let file: DiskFile | undefined;
+    try {
+      file = await this.#disk.openAsync(join(this.#directory, segment), "read");
+      const bytes = new Uint8Array(start.length);
+      await file.read(bytes, offset);
+      return equalBytes(bytes, start);
+    } catch (error) {
+      if (error instanceof DiskError && error.code === "ENOENT") return false;
+      throw error;
+    } finally {
+      await file?.closeAsync();
+    }
+  }
+
+  /** Releases the buffered entries. */
+  reset(): void {
+    this.#segment = undefined;
+    this.#from = this.#committedBytes = this.#snapshotIndex = 0;
+    this.#positions = [];
+    this.#pending = [];
+    this.#committed = [];
+  }
+
+  /** The last index that the WAL is known to have reached. A segment begins with the index after its predecessor's last. */
+  get #endIndex(): number {
+    return Math.max(this.#lastIndex, this.#snapshotIndex, (this.#segment?.firstIndex ?? 0) - 1);
+  }
+
+  /** Reads on from `from`. @returns false if its segment was purged. */
+  async #load(from: number, bytesMax: number): Promise<boolean> {
     const segments = (await this.#disk.listAsync(this.#directory)).flatMap((name) => parseSegmentName(name) ?? []);
     const start = segments.findLast(({ firstIndex }) => firstIndex <= from);
-    if (start === undefined) return undefined;
+    if (start === undefined) return false;
     if (this.#segment === undefined || from < this.#from || start.sequence > this.#segment.sequence)
       this.#seek(from, start);
     this.#skipTo(from);
@@ -69,9 +139,13 @@ export class CommittedReader {
       await this.#fill(segments, bytesMax);
     } catch (error) {
       this.reset();
-      if (error instanceof DiskError && error.code === "ENOENT") return undefined;
+      if (error instanceof DiskError && error.code === "ENOENT") return false;
       throw error;
     }
+    return true;
+  }
+
+  #take(from: number): Entry[] | undefined {
     const first = this.#committed[0] ?? this.#pending[0];
     if (first?.index !== from) {
       this.reset();
@@ -79,15 +153,6 @@ export class CommittedReader {
     }
     const end = this.#committed.findIndex(({ index }, at) => index !== from + at);
     return this.#committed.slice(0, end < 0 ? undefined : end);
-  }
-
-  /** Releases the buffered entries. */
-  reset(): void {
-    this.#segment = undefined;
-    this.#from = this.#committedBytes = 0;
-    this.#positions = [];
-    this.#pending = [];
-    this.#committed = [];
   }
 
   /** @param start - the last segment that begins before the entry `from`. */
@@ -122,6 +187,10 @@ export class CommittedReader {
           if (this.#positions.push(position) > positionsMax) this.#positions.shift();
           const chunk = Buffer.allocUnsafeSlow(size);
           size = this.#parse(chunk.subarray(0, await file.read(chunk, this.#offset)), fileSize);
+          if (this.#offset === position.offset) continue;
+          const at = this.#recordOffset - position.offset;
+          const start = copyBytes(chunk.subarray(at, at + recordStartBytes));
+          this.lastRecord = { segment: segment.name, offset: this.#recordOffset, start };
         }
       } finally {
         await file.closeAsync();
@@ -143,6 +212,7 @@ export class CommittedReader {
       if (at + total > chunk.length) return Math.max(total, this.#chunkBytes);
       if (!this.#consumeRecord(chunk, at + FRAME_SIZE, size)) return 0;
       at += total;
+      this.#recordOffset = this.#offset;
       this.#offset += total;
     }
     return at === 0 ? 0 : this.#chunkBytes;
@@ -188,9 +258,14 @@ export class CommittedReader {
     }
   }
 
-  #snapshot({ index, term }: { readonly index: number; readonly term: number }): void {
+  #isPending({ index, term }: LogPosition): boolean {
+    return this.#pending.some((entry) => entry.index === index && entry.term === term);
+  }
+
+  #snapshot({ index, term }: LogPosition): void {
+    this.#snapshotIndex = Math.max(this.#snapshotIndex, index);
     if (this.#pending.length === 0 || index < this.#pending[0].index) return;
-    if (this.#pending.some((entry) => entry.index === index && entry.term === term)) this.#commit(index);
+    if (this.#isPending({ index, term })) this.#commit(index);
     else this.#pending = [];
   }
 }
