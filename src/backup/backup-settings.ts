@@ -50,8 +50,8 @@ const dayMs = 86_400_000;
 
 export const defaultIntervalMs = 1_000;
 export const defaultBaseIntervalMs = 6 * 3_600_000;
-const intervalMsMin = 10;
-const baseIntervalMsMin = 1_000;
+export const intervalMsMin = 10;
+export const baseIntervalMsMin = 1_000;
 
 /** Undefined without a schedule. @throws {Error} that names the flag. */
 export function backupSettings(values: BackupFlags): BackupSettings | undefined {

@@ -18,7 +18,7 @@ export interface Download {
   readonly log: Logger;
   /** Receives the lines that clientv3 logs. */
   readonly clientLog: Logger;
-  readonly options: { timeoutMs?: number };
+  readonly options: { timeoutMs?: number; signal?: AbortSignal };
   /** Called at most once per percent of the download, and at the end. */
   readonly onProgress?: (progress: Progress) => void;
 }

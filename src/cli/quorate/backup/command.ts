@@ -15,6 +15,7 @@ import { adoptCommand } from "./adopt-command.ts";
 import { baseCommand } from "./base-command.ts";
 import { saveFittest } from "./choose-source.ts";
 import { encryptCommand } from "./encrypt-command.ts";
+import { followCommand } from "./follow-command.ts";
 import { directoryFlag, listCommand } from "./list-command.ts";
 import type { Coverage } from "./peer-comparison.ts";
 import { recipientFlags, recipientsOf } from "./recipients.ts";
@@ -63,6 +64,7 @@ export const backupCommand: Command = {
     },
     adoptCommand,
     baseCommand,
+    followCommand,
     listCommand,
     verifyCommand,
     encryptCommand,

@@ -1,0 +1,190 @@
+/**
+ * `quorate backup follow`: keeps a replica and an uploader running for one member (docs/decisions/0023-backup-follower.md).
+ * Both outlast an unreachable member. Both are replaced when the replica cannot continue.
+ */
+import { InvariantError } from "../../base/assert.ts";
+import { Backoff } from "../../base/backoff.ts";
+import { messageOf } from "../../base/errors.ts";
+import { formatId } from "../../membership/member.ts";
+import type { Logger } from "../../platform/logger.ts";
+import type { Platform } from "../../platform/platform.ts";
+import { sleep } from "../../platform/sleep.ts";
+import type { ContinuousSettings } from "../backup-settings.ts";
+import type { Parent } from "../backup-tool.ts";
+import type { BackupHost } from "../continuous/context.ts";
+import { ContinuousBackup } from "../continuous/continuous-backup.ts";
+import { checkMember } from "./check-member.ts";
+import { FollowedMember } from "./followed-member.ts";
+import { FollowerStatus } from "./follower-status.ts";
+import type { MemberEndpoint, MemberIdentity } from "./member-endpoint.ts";
+import { MemberWal } from "./member-wal.ts";
+import { HashMismatchError } from "./replica-check.ts";
+import { type Replica, ReplicaError } from "./replica.ts";
+import { WorkDirectory } from "./work-directory.ts";
+
+const pollMs = 100;
+const retryMs = 500;
+const repeatedErrorMs = 60_000;
+/** Between two snapshots for a replica, so that one that fails again and again does not burden the member. */
+const snapshotPauseMs = { first: 1_000, max: 600_000 };
+/** A replica that lasts this long ends a series of failures. */
+const steadyMs = 60_000;
+
+export interface FollowerOptions {
+  readonly platform: Platform;
+  readonly settings: ContinuousSettings;
+  readonly endpoint: MemberEndpoint;
+  readonly dataDir: string;
+  readonly walDir: string;
+  readonly workDir: string;
+  /** Each uploader gets its own host, and closes the store. */
+  readonly openHost: (database: Parent["member"]) => Promise<BackupHost>;
+}
+
+export class Follower {
+  readonly status: FollowerStatus;
+  readonly #options: FollowerOptions;
+  readonly #work: WorkDirectory;
+  readonly #log: Logger;
+  readonly #snapshotPause = new Backoff(snapshotPauseMs);
+  /** Monotonic times. */
+  #nextSnapshotMs = 0;
+  #loggedMs = -Infinity;
+
+  constructor(options: FollowerOptions) {
+    const { platform, settings, workDir } = options;
+    this.status = new FollowerStatus(platform.clock, settings.intervalMs);
+    this.#options = options;
+    this.#work = new WorkDirectory(platform, workDir);
+    this.#log = platform.log.withCaller("backup/follow/follower.ts");
+  }
+
+  /** Resolves after `signal` is aborted and the remaining changes are uploaded. The caller has locked the work directory. */
+  async run(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      try {
+        await this.#followWithReplica(signal);
+      } catch (error) {
+        await this.#pauseAfter(error, signal);
+      }
+    }
+  }
+
+  async #followWithReplica(signal: AbortSignal): Promise<void> {
+    const { platform, endpoint, walDir } = this.#options;
+    const status = await checkMember(platform, endpoint, walDir);
+    const wal = new MemberWal(platform.disk, walDir);
+    try {
+      const stored = await this.#work.openReplica();
+      const replica = stored ?? (await this.#createReplica(wal, status.databaseBytes, signal));
+      try {
+        await this.#follow(status, wal, replica, stored === undefined, signal);
+      } finally {
+        await replica.close();
+      }
+    } catch (error) {
+      if (!(error instanceof ReplicaError)) throw error;
+      this.#log.warn("replacing the replica", { reason: error.message });
+      await this.#work.removeReplica();
+    }
+  }
+
+  async #createReplica(wal: MemberWal, databaseBytes: number, signal: AbortSignal): Promise<Replica> {
+    const { platform, endpoint } = this.#options;
+    const { clock } = platform;
+    await this.#work.requireSpace(databaseBytes, true);
+    for (; clock.monotonic() < this.#nextSnapshotMs; signal.throwIfAborted()) await sleep(clock, pollMs);
+    this.#log.info("downloading a snapshot for the replica", { size: databaseBytes });
+    return this.#work
+      .createReplica(endpoint, wal, signal)
+      .finally(() => (this.#nextSnapshotMs = clock.monotonic() + this.#snapshotPause.nextMs()));
+  }
+
+  /** Returns when `signal` is aborted, or another member serves the endpoint. @throws {ReplicaError} */
+  async #follow(
+    identity: MemberIdentity,
+    wal: MemberWal,
+    replica: Replica,
+    isNew: boolean,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { platform, settings, openHost } = this.#options;
+    const { clock } = platform;
+    const startedMs = clock.monotonic();
+    const host = await openHost({ backend: replica, store: replica.store });
+    const parts = { ...this.#options, work: this.#work, tool: host.tool, identity, wal, replica };
+    const member = new FollowedMember(parts, isNew);
+    let backup: ContinuousBackup | undefined;
+    try {
+      for (let isLast = false; !isLast;) {
+        // One more poll finds the writes from just before a shutdown.
+        isLast = signal.aborted;
+        const result = await this.#poll(member, backup, signal);
+        if (result === "replaced") return;
+        if (backup === undefined && member.raft.appliedIndex > 0 && !signal.aborted) {
+          this.#log.info("following a member", {
+            "member-id": formatId(member.memberId),
+            index: member.raft.appliedIndex,
+          });
+          backup = new ContinuousBackup(settings, member, { ...host, counters: this.status.totals });
+          backup.start();
+          this.status.attach(backup, member);
+        }
+        if (result === "current" && !signal.aborted) await sleep(clock, pollMs);
+      }
+    } finally {
+      this.status.detach();
+      if (clock.monotonic() - startedMs > steadyMs) this.#snapshotPause.reset();
+      if (backup === undefined) host.store.close();
+      else await backup.stop();
+    }
+  }
+
+  /** @throws {ReplicaError} */
+  async #poll(
+    member: FollowedMember,
+    backup: ContinuousBackup | undefined,
+    signal: AbortSignal,
+  ): Promise<"current" | "behind" | "replaced" | "failed"> {
+    try {
+      const result = await member.poll();
+      if (this.status.failure !== undefined) this.#log.info("the member can be followed again");
+      this.status.failure = undefined;
+      this.#loggedMs = -Infinity;
+      return result;
+    } catch (error) {
+      if (error instanceof HashMismatchError) await this.#recordMismatch(error, backup, signal);
+      if (error instanceof ReplicaError) throw error;
+      await this.#pauseAfter(error, signal);
+      return "failed";
+    }
+  }
+
+  /** Retries, because the replica that is the evidence will be removed next. */
+  async #recordMismatch(
+    error: HashMismatchError,
+    backup: ContinuousBackup | undefined,
+    signal: AbortSignal,
+  ): Promise<void> {
+    this.#log.error("the backup differs from the member's state", { error });
+    while (!signal.aborted) {
+      try {
+        return await backup?.recordMismatch(error.matchedRevision);
+      } catch (failure) {
+        await this.#pauseAfter(failure, signal);
+      }
+    }
+  }
+
+  async #pauseAfter(error: unknown, signal: AbortSignal): Promise<void> {
+    if (error instanceof InvariantError) throw error;
+    if (signal.aborted) return;
+    const { clock } = this.#options.platform;
+    this.status.failure = messageOf(error);
+    if (clock.monotonic() - this.#loggedMs >= repeatedErrorMs) {
+      this.#loggedMs = clock.monotonic();
+      this.#log.error("cannot follow the member; retrying", { error });
+    }
+    await sleep(clock, retryMs);
+  }
+}
