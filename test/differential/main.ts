@@ -1,4 +1,4 @@
-/** `npm run test:differential`: compares quorate with live upstream members. See docs/internals/differential.md. */
+/** `npm run test:differential`: compares quorate with live upstream members. See README.md. */
 import { randomInt } from "node:crypto";
 import { mkdirSync, readdirSync } from "node:fs";
 import { tmpdir } from "node:os";
