@@ -1,5 +1,5 @@
 /** Copies the database out of a snapshot file or a copy of `member/snap/db`. Either may be compressed with zip or gzip. */
-import { createHash } from "node:crypto";
+import { createHash, type Hash } from "node:crypto";
 import { dirname } from "node:path";
 import { equalBytes } from "../../base/bytes.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
@@ -62,18 +62,18 @@ async function extractDatabase(from: DiskFile, to: DiskFile, skipHashCheck: bool
   const size = from.size();
   if (!hasDigest(size) && !skipHashCheck) throw new Error("snapshot missing hash but --skip-hash-check=false");
   const length = hasDigest(size) ? size - digestSize : size;
-  const digest = await copy(from, to === from ? undefined : to, length);
-  if (!skipHashCheck) checkDigest(from, length, digest);
+  const hash = skipHashCheck ? undefined : createHash("sha256");
+  await copy(from, to === from ? undefined : to, length, hash);
+  if (hash !== undefined) checkDigest(from, length, hash.digest());
   if (to === from) to.truncate(length);
 }
 
 /**
  * Copies `[0, length)`, hashing each chunk while it is being written and the next chunk is being read.
  *
- * @param to - undefined: only hashes. @returns the SHA-256.
+ * @param to - undefined: only hashes.
  */
-async function copy(from: DiskFile, to: DiskFile | undefined, length: number): Promise<Uint8Array> {
-  const hash = createHash("sha256");
+async function copy(from: DiskFile, to: DiskFile | undefined, length: number, hash: Hash | undefined): Promise<void> {
   const writeback = new Writeback();
   const read = async (buffer: Uint8Array, position: number): Promise<Uint8Array> => {
     const target = buffer.subarray(0, length - position);
@@ -86,7 +86,7 @@ async function copy(from: DiskFile, to: DiskFile | undefined, length: number): P
   try {
     for (let position = 0; position < length; position += chunkSize) {
       const calls = [Promise.resolve(to?.write(chunk, position)), read(spare, position + chunk.length)] as const;
-      hash.update(chunk);
+      hash?.update(chunk);
       // Neither call may be in flight when a failure closes the files.
       const [, next] = await Promise.allSettled(calls).then(() => Promise.all(calls));
       if (to !== undefined) writeback.wrote(to, chunk.length);
@@ -95,7 +95,6 @@ async function copy(from: DiskFile, to: DiskFile | undefined, length: number): P
   } finally {
     await writeback.finish();
   }
-  return hash.digest();
 }
 
 function checkDigest(from: DiskFile, position: number, actual: Uint8Array): void {
