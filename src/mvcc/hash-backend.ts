@@ -13,11 +13,10 @@ import type { Steps, WorkMeter } from "../base/steps.ts";
 import { reading, type Waits } from "../base/waits.ts";
 import { rowKeySize, writeRowKey } from "../storage/backend/row-key.ts";
 import { readFinishedCompact, readScheduledCompact } from "../storage/backend/schema.ts";
-import { Core } from "./core.ts";
 import { HashJob, type KeyValueHash, RowHasher } from "./hash.ts";
-import { KeyIndex } from "./index/key-index.ts";
+import type { KeyIndex } from "./index/key-index.ts";
 import { noLeases } from "./lease-book.ts";
-import { type LoadedIndex, restore, type RestoreSource } from "./restore.ts";
+import { coreOf, type LoadedIndex, restore, type RestoreSource } from "./restore.ts";
 import type { RowStore } from "./row-store.ts";
 import { lengthOfRow } from "./stored-pair.ts";
 
@@ -46,22 +45,22 @@ export function* hashBackend(
   source: Pick<RestoreSource, "leases" | "warn">,
 ): Steps<HashedBackend> {
   const { revision, compactRevision } = yield* hashedRevisions(rows);
-  const index = new KeyIndex(seed);
-  const core = new Core({ rows, index, leases: noLeases, failpoints: failpointsOff, meter });
   const [earlier, later] = [new CompactedRows(), new RowHasher()];
-  const unfinished = yield* restore(core, {
+  const loaded = yield* restore({
     ...source,
     rows,
+    meter,
+    hashSeed: seed,
     rowsPerStep: 2 * meter.unitsPerStep,
     onRow: (slot, main, sub, isTombstone, value) => {
       if (main > compactRevision) later.add(main, sub, isTombstone, value);
       else earlier.add(slot, main, sub, isTombstone, value);
     },
   });
-  if (core.currentRevision !== revision)
-    throw new CorruptionError({ path: "bucket key" }, `its scan ends at ${core.currentRevision}, not at ${revision}`);
-  const loaded = { index, currentRevision: revision, compactRevision: core.compactRevision, unfinished };
-  core.compactRevision = compactRevision;
+  const { index, currentRevision } = loaded;
+  if (currentRevision !== revision)
+    throw new CorruptionError({ path: "bucket key" }, `its scan ends at ${currentRevision}, not at ${revision}`);
+  const core = coreOf({ ...loaded, compactRevision }, { rows, leases: noLeases, failpoints: failpointsOff, meter });
   const hash =
     earlier.hasOneRowPerKey && (yield* hasOlderKey(index, revision, meter))
       ? later.sumAfter(yield* earlier.sumOfCurrent(index, meter))

@@ -1,17 +1,17 @@
 /**
- * Builds the index from the rows, in one pass in revision order, and attaches keys to their leases: at startup, and for a
- * received snapshot while the old state is still in use. Source: etcd server/storage/mvcc/kvstore.go (restore).
+ * Builds the index from the rows, and attaches keys to their leases: at startup, and for a received snapshot while the old state
+ * is still in use. Source: etcd server/storage/mvcc/kvstore.go (restore).
  */
 import { assert } from "../base/assert.ts";
-import type { Steps } from "../base/steps.ts";
-import { reading } from "../base/waits.ts";
+import type { HashSeed } from "../base/key-hash.ts";
+import type { Steps, WorkMeter } from "../base/steps.ts";
 import type { BackendReader, RowPosition, RowVisitor } from "../storage/backend/bucket.ts";
 import { scanRows } from "../storage/backend/scan-bucket.ts";
 import { readFinishedCompact, readScheduledCompact } from "../storage/backend/schema.ts";
-import { type Core, requireRow } from "./core.ts";
+import { Core, type CoreParts } from "./core.ts";
+import { IndexLoader } from "./index-loader.ts";
 import type { KeyIndex } from "./index/key-index.ts";
 import type { LeaseBook } from "./lease-book.ts";
-import { sizeOfRow } from "./stored-pair.ts";
 
 /** About two milliseconds. */
 const rowsPerStepDefault = 2_000;
@@ -19,57 +19,55 @@ const rowsPerStepDefault = 2_000;
 const rowBytesShift = 10;
 
 export interface RestoreSource {
-  /** The core's own database, or the database that will replace it. */
   readonly rows: BackendReader;
-  /** Where keys are attached: the core's leases, or the leases that will replace them. */
+  /** Where keys are attached: the leases of the same database. */
   readonly leases: Pick<LeaseBook, "attach">;
+  readonly meter: WorkMeter;
+  readonly hashSeed?: HashSeed | undefined;
+  /** Has received all rows already. Without it they are read, in revision order. */
+  readonly loader?: IndexLoader | undefined;
   /** Rows read between two yields. */
   readonly rowsPerStep?: number;
-  readonly warn: (message: string, fields: Record<string, unknown>) => void;
-  /** Called once for each row, in order. @param slot - the result of `KeyIndex.load`. */
+  readonly warn?: ((message: string, fields: Record<string, unknown>) => void) | undefined;
+  /** Called for each row that is read, with the slot of its key. */
   readonly onRow?: (slot: number, main: number, sub: number, isTombstone: boolean, value: Uint8Array) => void;
 }
 
-/** What {@link restore} has built, apart from its core. */
 export interface LoadedIndex {
   readonly index: KeyIndex;
   readonly currentRevision: number;
   readonly compactRevision: number;
+  /** The revision of an unfinished compaction. */
   readonly unfinished: number | undefined;
 }
 
-/**
- * Also sets the current revision and the compact revision of `core`.
- *
- * @returns the revision of an unfinished compaction, if any.
- */
-export function* restore(core: Core, source: RestoreSource): Steps<number | undefined> {
-  const { rows } = source;
-  const { index } = core;
+export function* restore(source: RestoreSource): Steps<LoadedIndex> {
+  const { rows, leases, meter, warn } = source;
   const finished = readFinishedCompact(rows) ?? -1;
   const scheduled = readScheduledCompact(rows) ?? -1;
-  index.beginLoad();
-  const { newest, orphans } = yield* loadRows(core, source);
-  yield* index.endLoad();
-  core.compactRevision = finished;
-  // Compaction may have deleted every row, including the row of the newest revision.
-  core.currentRevision = Math.max(newest, finished, scheduled);
-  yield* warnOfOrphans(core, source, orphans);
-  return scheduled > finished ? scheduled : undefined;
+  const loader = source.loader ?? (yield* readRows(source));
+  yield* loader.finish(leases, meter, (lease) =>
+    warn?.("failed to attach a lease", { "lease-id": lease.toString(16) }),
+  );
+  return {
+    index: loader.index,
+    // Compaction may have deleted every row, including the row of the newest revision.
+    currentRevision: Math.max(loader.newestRevision, finished, scheduled),
+    compactRevision: finished,
+    unfinished: scheduled > finished ? scheduled : undefined,
+  };
 }
 
-interface Loaded {
-  readonly newest: number;
-  /** Slots of keys that named an unknown lease. Usually it was revoked, and a later row deletes the key. */
-  readonly orphans: readonly number[];
+export function coreOf(loaded: LoadedIndex, parts: Omit<CoreParts, "index">): Core {
+  const core = new Core({ ...parts, index: loaded.index });
+  core.currentRevision = loaded.currentRevision;
+  core.compactRevision = loaded.compactRevision;
+  return core;
 }
 
-function* loadRows({ index, pair: reader }: Core, source: RestoreSource): Steps<Loaded> {
-  const { rows, leases, onRow, rowsPerStep = rowsPerStepDefault } = source;
-  const orphans: number[] = [];
-  let hasLeases = false;
+function* readRows({ rows, hashSeed, onRow, rowsPerStep = rowsPerStepDefault }: RestoreSource): Steps<IndexLoader> {
+  const loader = new IndexLoader(hashSeed);
   let next: RowPosition | undefined = { main: 1, sub: 0 };
-  let newest = 1;
   while (next !== undefined) {
     const from: RowPosition = next;
     next = undefined;
@@ -80,32 +78,13 @@ function* loadRows({ index, pair: reader }: Core, source: RestoreSource): Steps<
         return false;
       }
       left -= 1 + (value.length >>> rowBytesShift);
-      const pair = reader.read(value);
-      const { key, createRevision, version, hasLease } = pair;
-      const slot = index.load(key, main, sub, isTombstone, createRevision, version, hasLease, sizeOfRow(value));
-      assert(main >= newest, "rows are read in the order of their revisions");
-      hasLeases ||= hasLease;
-      if (hasLeases && slot >= 0 && !leases.attach(pair.lease, slot) && hasLease) orphans.push(slot);
+      assert(main >= loader.newestRevision, "rows are read in the order of their revisions");
+      const slot = loader.add(main, sub, isTombstone, value);
       onRow?.(slot, main, sub, isTombstone, value);
-      newest = main;
       return true;
     };
     yield* scanRows(() => rows, { from, to: undefined, mode: "transient" }, visit);
     yield;
   }
-  return { newest, orphans };
-}
-
-function* warnOfOrphans(core: Core, { rows, leases, warn }: RestoreSource, slots: readonly number[]): Steps<void> {
-  const { index, meter } = core;
-  const seen = new Uint8Array(slots.length > 0 ? index.slotCount : 0);
-  for (const slot of slots) {
-    if (seen[slot] === 0 && index.isLeased(slot) && index.findAt(slot, core.currentRevision)) {
-      const { foundMain: main, foundSub: sub } = index;
-      const { lease } = core.pair.read(yield* reading(() => requireRow(rows, main, sub, "transient")));
-      if (!leases.attach(lease, slot)) warn("failed to attach a lease", { "lease-id": lease.toString(16) });
-    }
-    seen[slot] = 1;
-    if (meter.spend()) yield;
-  }
+  return loader;
 }

@@ -28,18 +28,18 @@ import type { BackendReader } from "../storage/backend/bucket.ts";
 import type { Change } from "./change.ts";
 import { Compaction, type StepResult } from "./compaction.ts";
 import type { KeyRange } from "./index/key-ranges.ts";
-import { Core, type StoreCounters } from "./core.ts";
+import type { Core, StoreCounters } from "./core.ts";
 import { CompactionHashes, HashJob, type HashSource, type KeyValueHash } from "./hash.ts";
 import { HistoryHold } from "./history-hold.ts";
 import type { HashSeed } from "../base/key-hash.ts";
-import { KeyIndex } from "./index/key-index.ts";
 import { valueBytesOf } from "./key-pairs.ts";
 import { noLeases, type LeaseBook } from "./lease-book.ts";
 import { leasedKeys } from "./leased-keys.ts";
 import { serveRange, readKey } from "./range.ts";
 import { type StoreResult, ReadView } from "./read-view.ts";
 import type { ReserveMemory } from "./response-memory.ts";
-import { type LoadedIndex, restore } from "./restore.ts";
+import type { IndexLoader } from "./index-loader.ts";
+import { coreOf, type LoadedIndex, restore } from "./restore.ts";
 import type { RowStore } from "./row-store.ts";
 import { StreamedRange } from "./streamed-range.ts";
 import { applyDeleteRange, applyPut, applyPutInSteps, applyTxn, currentRow, readTxn } from "./txn.ts";
@@ -93,15 +93,14 @@ export class Store {
    * finished (see {@link stepCompaction}).
    *
    * @param leases - the lessor; absent means that no lease is known.
+   * @param loader - has received all rows already.
    * @throws {CorruptionError} when a row cannot be read.
    */
-  static *load(rows: RowStore, leases: LeaseBook, options: StoreOptions): Steps<Store> {
-    const { hashSeed, rowCacheBytes, failpoints = failpointsOff, meter = new WorkMeter() } = options;
-    const store = new Store(
-      new Core({ rows, index: new KeyIndex(hashSeed), leases, failpoints, meter, rowCacheBytes }),
-      options,
-    );
-    store.#bind(yield* store.#restore(store.#core, rows, leases));
+  static *load(rows: RowStore, leases: LeaseBook, options: StoreOptions, loader?: IndexLoader): Steps<Store> {
+    const { hashSeed, warn, rowCacheBytes, failpoints = failpointsOff, meter = new WorkMeter() } = options;
+    const loaded = yield* restore({ rows, leases, meter, hashSeed, warn, loader });
+    const store = new Store(coreOf(loaded, { rows, leases, failpoints, meter, rowCacheBytes }), options);
+    store.#bind(loaded.unfinished);
     return store;
   }
 
@@ -123,13 +122,10 @@ export class Store {
     const { rows: ownRows, leases: ownLeases, failpoints, meter, counters, slowReaders } = this.#core;
     this.#core.isBeingReplaced = true;
     for (const reader of slowReaders) reader.pin();
-    const { hashSeed, rowCacheBytes } = this.#options;
-    const index = loaded?.index ?? new KeyIndex(hashSeed);
-    const core = new Core({ rows: ownRows, index, leases: ownLeases, failpoints, meter, counters, rowCacheBytes });
-    if (loaded === undefined) return { core, unfinished: yield* this.#restore(core, rows, leases) };
-    core.currentRevision = loaded.currentRevision;
-    core.compactRevision = loaded.compactRevision;
-    return { core, unfinished: loaded.unfinished };
+    const { hashSeed, warn, rowCacheBytes } = this.#options;
+    const built = loaded ?? (yield* restore({ rows, leases, meter, hashSeed, warn }));
+    const core = coreOf(built, { rows: ownRows, leases: ownLeases, failpoints, meter, counters, rowCacheBytes });
+    return { core, unfinished: built.unfinished };
   }
 
   /**
@@ -156,11 +152,6 @@ export class Store {
     previous.leases = noLeases;
     previous.rowCache.clear();
     abandoned.abandon();
-  }
-
-  #restore(core: Core, rows: BackendReader, leases: Pick<LeaseBook, "attach">): Steps<number | undefined> {
-    const warn = this.#options.warn ?? (() => undefined);
-    return restore(core, { rows, leases, warn });
   }
 
   /** Binds the lessor to the keys and resumes an unfinished compaction. */

@@ -29,13 +29,14 @@ export async function startMember(config: MemberConfig, platform: Platform): Pro
 export async function startLockedMember(config: MemberConfig, platform: Platform, lock: DataDirLock): Promise<Member> {
   // Holds a backend failure that occurs before the member exists.
   const early: { member?: EtcdMember; error?: Error } = {};
-  const bootstrapped = await bootstrap(config, platform, lock, (error) => {
+  const { indexLoader, ...bootstrapped } = await bootstrap(config, platform, lock, (error) => {
     early.error ??= error;
     early.member?.lifecycle.fail(error);
   });
   const { backend, wal } = bootstrapped;
   try {
-    const state = await slicerOf(platform.clock).run("state loading", openState(config, platform, bootstrapped));
+    const loading = openState(config, platform, bootstrapped, indexLoader);
+    const state = await slicerOf(platform.clock).run("state loading", loading);
     if (early.error !== undefined) throw early.error;
     const member = new EtcdMember(config, platform, bootstrapped, state);
     early.member = member;

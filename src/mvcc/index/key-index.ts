@@ -19,6 +19,8 @@
  * crashes on the next read; here the put stays.
  */
 import { assert } from "../../base/assert.ts";
+import { CorruptionError } from "../../base/corruption.ts";
+import { PagedNumbers } from "../../base/paged-numbers.ts";
 import type { Steps } from "../../base/steps.ts";
 import type { Usage, UsageObserver } from "../usage/usage.ts";
 import { Columns, leasedBit, subMask } from "./columns.ts";
@@ -46,7 +48,8 @@ export class KeyIndex {
   readonly #seedLow: number;
   readonly #seedHigh: number;
   #liveCount = 0;
-  #isLoading = false;
+  /** Defined during a bulk load: 1 for each slot whose revisions need {@link KeyIndex.#sortRevisions}. */
+  #unsorted: PagedNumbers | undefined;
 
   observer: UsageObserver | undefined = undefined;
 
@@ -308,14 +311,15 @@ export class KeyIndex {
   /** Starts a bulk load into an empty index. Until {@link endLoad}, only {@link load} may be called. */
   beginLoad(): void {
     assert(this.#columns.slotCount === 0, "bulk load into an index that is not empty");
-    this.#isLoading = true;
+    this.#unsorted = new PagedNumbers(Uint8Array);
     this.#table.beginLoad();
   }
 
   /**
-   * Records a row read at startup, in revision order. `create` and `version` are those of the row, `bytes` is its size.
+   * Records a row. Rows may come in any order. `create` and `version` are those of the row, `bytes` is its size.
    *
-   * @returns the slot, or -1 for a tombstone of a key already deleted, which is ignored as etcd does.
+   * @returns the slot.
+   * @throws {CorruptionError}
    */
   load(
     key: Uint8Array,
@@ -327,18 +331,46 @@ export class KeyIndex {
     isLeased: boolean,
     bytes: number,
   ): number {
-    assert(this.#isLoading, "load outside of a bulk load");
+    assert(this.#unsorted !== undefined, "load outside of a bulk load");
     const hash = this.#hash(key);
     const slot = this.#table.find(key, hash);
     const flags = isTombstone ? tombstoneBit : isLeased ? leasedBit : 0;
     const flagged = (sub | flags) >>> 0;
     const storedVersion = isTombstone ? 0 : Math.max(version, 1);
     if (slot < 0) return this.#allocate(key, hash, main, flagged, create, storedVersion, bytes);
-    if (isTombstone && !this.isLive(slot)) return -1;
-    this.#pushNewest(slot, main, flagged, bytes);
-    this.#columns.setCreate(slot, create);
-    this.#columns.setVersion(slot, storedVersion);
+    const page = this.#columns.page(slot);
+    const at = this.#columns.at(slot);
+    const order = main - page.main[at] || sub - (page.words[2 * at] & subMask);
+    if (order === 0) throw new CorruptionError({ path: "bucket key" }, `a key has two rows at revision ${main}.${sub}`);
+    const isOlder = order < 0;
+    if (isOlder || (isTombstone && !this.isLive(slot))) this.#unsorted.set(slot, 1);
+    if (isOlder) {
+      page.history[at] = this.#pool.append(page.history[at], main, (flagged & ~leasedBit) >>> 0, bytes);
+    } else {
+      this.#pushNewest(slot, main, flagged, bytes);
+      this.#columns.setCreate(slot, create);
+      this.#columns.setVersion(slot, storedVersion);
+    }
     return slot;
+  }
+
+  /** Sorts a key's revisions, and drops each tombstone that follows another, as etcd does. */
+  *#sortRevisions(slot: number): Steps<void> {
+    const pool = this.#pool;
+    const page = this.#columns.page(slot);
+    const at = this.#columns.at(slot);
+    const history = page.history[at];
+    yield* pool.sort(history, subMask);
+    const isTombstone = (index: number): boolean => index >= 0 && pool.sub(history, index) >= tombstoneBit;
+    let end = pool.count(history);
+    for (; !this.isLive(slot) && isTombstone(end - 1); end--) {
+      page.main[at] = pool.main(history, end - 1);
+      page.words[2 * at] = pool.sub(history, end - 1);
+      page.words[2 * at + 1] = pool.bytes(history, end - 1);
+      this.#columns.setCreate(slot, 0);
+    }
+    const isKept = (index: number): boolean => index < end && !(isTombstone(index) && isTombstone(index - 1));
+    page.history[at] = yield* pool.filter(history, isKept);
   }
 
   /** Sorts what was loaded. Nothing else may be called before its last step. */
@@ -348,6 +380,7 @@ export class KeyIndex {
     const slots = new Uint32Array(slotCount);
     for (let slot = 0; slot < slotCount; slot++) {
       slots[slot] = slot;
+      if (this.#unsorted!.get(slot) !== 0) yield* this.#sortRevisions(slot);
       if (slot % slotsPerStep === 0) yield;
     }
     yield* this.sortByKey(slots);
@@ -355,7 +388,7 @@ export class KeyIndex {
       this.#appendChunk(slots.subarray(start, start + bulkSlots));
       if (this.order.chunks.length % chunksPerStep === 0) yield;
     }
-    this.#isLoading = false;
+    this.#unsorted = undefined;
   }
 
   /** @param slots - in key order. */

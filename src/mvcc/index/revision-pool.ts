@@ -7,11 +7,15 @@
  * bit, and the size of the row.
  */
 import { assert } from "../../base/assert.ts";
+import type { Steps } from "../../base/steps.ts";
 
 /** Set in `sub` of a tombstone. */
 export const tombstoneBit = 0x8000_0000;
 
 const pageEntries = 4096;
+const entriesPerStep = 16_384;
+/** Each pass of the sort divides the gap by this (Gonnet and Baeza-Yates). */
+const gapRatio = 2.2;
 const classShift = 27;
 const blockMask = (1 << classShift) - 1;
 
@@ -135,6 +139,43 @@ export class RevisionPool {
     return handle;
   }
 
+  /**
+   * Orders entries that were appended in any order. Shellsort needs no memory, which counts for a key with millions of revisions.
+   *
+   * @param subMask - the bits of `sub` that are not flags.
+   */
+  *sort(handle: number, subMask: number): Steps<void> {
+    const page = this.#page(handle);
+    const { main, words } = page;
+    const base = this.#blockInPage(handle) << (handle >>> classShift);
+    const end = base + this.count(handle);
+    const isAfter = (a: number, b: number): boolean =>
+      (main[a] - main[b] || (words[2 * a] & subMask) - (words[2 * b] & subMask)) > 0;
+    for (let gap = end - base; gap > 1;) {
+      gap = Math.floor(gap / gapRatio) | 1;
+      for (let next = base + gap; next < end; next++) {
+        for (let at = next - gap; at >= base && isAfter(at, at + gap); at -= gap) swap(page, at, at + gap);
+        if ((next - base) % entriesPerStep === 0) yield;
+      }
+    }
+  }
+
+  /**
+   * Drops entries; returns the handle to use from now on.
+   *
+   * @param isKept - called from the newest entry down. It may read the given entry and older ones.
+   */
+  *filter(handle: number, isKept: (index: number) => boolean): Steps<number> {
+    const page = this.#page(handle);
+    const base = this.#blockInPage(handle) << (handle >>> classShift);
+    let dropCount = this.count(handle);
+    for (let index = dropCount - 1; index >= 0; index--) {
+      if (isKept(index)) swap(page, base + index, base + --dropCount);
+      if ((index + 1) % entriesPerStep === 0) yield;
+    }
+    return this.dropOldest(handle, dropCount);
+  }
+
   free(handle: number): void {
     if (handle === noHistory) return;
     const sizeClass = handle >>> classShift;
@@ -197,6 +238,12 @@ export class RevisionPool {
     const sizeClass = handle >>> classShift;
     return sizeClass >= 12 ? 0 : handle & ((pageEntries >>> sizeClass) - 1);
   }
+}
+
+function swap({ main, words }: Page, a: number, b: number): void {
+  [main[a], main[b]] = [main[b], main[a]];
+  [words[2 * a], words[2 * b]] = [words[2 * b], words[2 * a]];
+  [words[2 * a + 1], words[2 * b + 1]] = [words[2 * b + 1], words[2 * a + 1]];
 }
 
 function pageSize(sizeClass: number): number {

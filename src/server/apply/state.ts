@@ -6,7 +6,8 @@ import { AlarmStore } from "../../alarm/alarm-store.ts";
 import { Lessor } from "../../lease/lessor.ts";
 import { AuthStore } from "../../auth/auth-store.ts";
 import type { Membership } from "../../membership/membership.ts";
-import { Store } from "../../mvcc/store.ts";
+import type { IndexLoader } from "../../mvcc/index-loader.ts";
+import { Store, type StoreOptions } from "../../mvcc/store.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import { applyRulesOf } from "./apply-rules.ts";
@@ -40,6 +41,7 @@ export function* openState(
   config: MemberConfig,
   platform: Platform,
   { backend, membership }: { readonly backend: Backend; readonly membership: Membership },
+  indexLoader?: IndexLoader,
 ): Steps<MemberState> {
   const { log, random } = platform;
   const passwords = new Passwords(config.bcryptCost, random, log);
@@ -64,14 +66,15 @@ export function* openState(
     checkpointIntervalMs: config.leaseCheckpoint ? LEASE_CHECKPOINT_INTERVAL_MS : 0,
     expiredRetryMs: requestTimeoutMs(config),
   });
-  const store = yield* Store.load(backend, lessor, {
+  const storeOptions: StoreOptions = {
     meter: slicerOf(platform.clock).meter,
     rowCacheBytes: config.memory.rowCacheBytes,
     compactionBatchRows: config.compactionBatchLimit,
     hashSeed,
     warn: (message, fields) => storeLog.warn(message, fields),
     failpoints: platform.failpoints ?? failpointsOff,
-  });
+  };
+  const store = yield* Store.load(backend, lessor, storeOptions, indexLoader);
   storeLog.info("kvstore restored", { "current-rev": store.currentRevision });
   const quota = new Quota(backend, config.quotaBackendBytes, { config, store });
   quota.logTo(log.withCaller("server/apply/quota.ts"), config.quotaBackendBytes);

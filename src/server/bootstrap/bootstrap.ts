@@ -18,10 +18,12 @@ import { failpointsOff } from "../../base/failpoints.ts";
 import { humanSize } from "../../base/human-size.ts";
 import { formatId, type ClusterMember, memberToText } from "../../membership/member.ts";
 import { Membership } from "../../membership/membership.ts";
+import { IndexLoader } from "../../mvcc/index-loader.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { MemoryStorage } from "../../raft/memory-storage.ts";
 import { Backend } from "../../storage/backend/backend.ts";
+import { RowsAtOpen } from "../../storage/backend/rows-at-open.ts";
 import { readStorageVersion, readConsistentIndex } from "../../storage/backend/schema.ts";
 import type { DataDirLock } from "./data-dir-lock.ts";
 import { snapshotDatabaseName } from "../../storage/snap/snap-files.ts";
@@ -100,7 +102,7 @@ export async function bootstrap(
 async function startNew(context: Context): Promise<Bootstrapped> {
   const { config, platform, log, dirs } = context;
   const cluster = await resolveCluster(context);
-  const backend = await openBackend(context);
+  const { backend, indexLoader } = await openBackend(context);
   try {
     // A restored database needs no WAL: it has applied only bootstrap entries, which are written again.
     if (readConsistentIndex(backend) > cluster.entries.length) throwMissingWal(dirs.backendPath, dirs.walDir);
@@ -118,6 +120,7 @@ async function startNew(context: Context): Promise<Bootstrapped> {
       memberId,
       clusterId,
       backend,
+      indexLoader,
       locateDatabase: (reportsRemount) => context.lock.locateDatabase(reportsRemount),
       wal,
       hardState,
@@ -192,7 +195,7 @@ async function restart(context: Context): Promise<Bootstrapped> {
   if (initial.snapshot !== undefined) {
     checkV2Keys(initial.snapshot, { snapDir: dirs.snapDir, log, skips: config.skipsV2KeysCheck });
   }
-  const backend = await openBackendFor(context, initial.read.from);
+  const { backend, indexLoader } = await openBackendFor(context, initial.read.from);
   let wal: Wal | undefined;
   try {
     const membership = Membership.open(backend, config.maxLearners);
@@ -231,6 +234,7 @@ async function restart(context: Context): Promise<Bootstrapped> {
       memberId,
       clusterId,
       backend,
+      indexLoader,
       locateDatabase: (reportsRemount) => context.lock.locateDatabase(reportsRemount),
       membership,
       wal,
@@ -333,11 +337,15 @@ export function memoryStorage(
   return storage;
 }
 
-async function openBackend({ config, platform, dirs, lock, onFatal }: Context): Promise<Backend> {
+type OpenedBackend = Pick<Bootstrapped, "backend" | "indexLoader">;
+
+async function openBackend({ config, platform, dirs, lock, onFatal }: Context): Promise<OpenedBackend> {
   const log = platform.log.withCaller("storage/backend/backend.ts");
   const startedMs = platform.clock.monotonic();
   await lock.lockDatabase();
-  const backend = await Backend.open(platform.disk, platform.clock, log, dirs.backendPath, {
+  const loader = new IndexLoader({ low: platform.random.uint32(), high: platform.random.uint32() });
+  const rows = new RowsAtOpen(loader);
+  const options = {
     lock,
     batchIntervalMs: config.backendBatchIntervalMs,
     batchLimit: config.backendBatchLimit,
@@ -348,14 +356,15 @@ async function openBackend({ config, platform, dirs, lock, onFatal }: Context): 
     noSync: config.unsafeNoFsync,
     failpoints: platform.failpoints ?? failpointsOff,
     onFatal,
-  });
+  };
+  const backend = await Backend.open(platform.disk, platform.clock, log, dirs.backendPath, options, rows);
   const took = formatDuration(platform.clock.monotonic() - startedMs);
   log.info("opened backend db", { path: dirs.backendPath, took });
-  return backend;
+  return { backend, indexLoader: rows.isComplete ? loader : undefined };
 }
 
 /** Opens the database, or the newer one that a leader sent and that was not yet installed. */
-async function openBackendFor(context: Context, { index }: WalSnapshot): Promise<Backend> {
+async function openBackendFor(context: Context, { index }: WalSnapshot): Promise<OpenedBackend> {
   const { dirs, platform, config, log } = context;
   const received = join(dirs.snapDir, snapshotDatabaseName(index));
   const hasReceived = index > 0 && platform.disk.exists(received);
@@ -365,7 +374,7 @@ async function openBackendFor(context: Context, { index }: WalSnapshot): Promise
         `index ${index}; restore the member from a backup, or remove it from its cluster and add it again`,
     );
   }
-  let backend = await openBackend(context);
+  let { backend, indexLoader } = await openBackend(context);
   const found = readConsistentIndex(backend);
   const indexes = { "consistent-index": found, "snapshot-index": index };
   if (found >= index) {
@@ -384,7 +393,9 @@ async function openBackendFor(context: Context, { index }: WalSnapshot): Promise
     await context.lock.replace(received);
     await platform.disk.syncDirectory(dirs.snapDir);
     await context.lock.releaseReplaced();
-    backend = await openBackend(context);
+    // Frees the old index before the new one is built.
+    indexLoader = undefined;
+    ({ backend, indexLoader } = await openBackend(context));
   }
   const { size, sizeInUse } = backend;
   log.info("recovered v3 backend", {
@@ -394,7 +405,7 @@ async function openBackendFor(context: Context, { index }: WalSnapshot): Promise
     "backend-size-in-use": humanSize(sizeInUse),
   });
   await defragmentAboveThreshold(backend, config.bootstrapDefragThresholdMegabytes, log);
-  return backend;
+  return { backend, indexLoader };
 }
 
 async function defragmentAboveThreshold(backend: Backend, thresholdMegabytes: number, log: Logger): Promise<void> {

@@ -2,6 +2,7 @@
 import type { MemberTable } from "../../membership/member-table.ts";
 import type { ClusterMember } from "../../membership/member.ts";
 import type { Membership } from "../../membership/membership.ts";
+import type { IndexLoader } from "../../mvcc/index-loader.ts";
 import type { FileLocation } from "../../platform/file-location.ts";
 import type { MemoryStorage } from "../../raft/memory-storage.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
@@ -25,6 +26,8 @@ export interface Bootstrapped {
   readonly memberId: bigint;
   readonly clusterId: bigint;
   readonly backend: Backend;
+  /** Has received all rows while the database was opened. `startMember` takes it, so that a replaced index can be freed. */
+  readonly indexLoader?: IndexLoader | undefined;
   /** Whether the open database is still at {@link DataDir.backendPath}. */
   readonly locateDatabase: (reportsRemount: boolean) => Promise<FileLocation>;
   readonly membership: Membership;

@@ -42,6 +42,7 @@ import { hashBuckets } from "./file-hash.ts";
 import { LayeredReader } from "./layered-reader.ts";
 import { boltOptions, loadFile, openTree } from "./open-database.ts";
 import { BackendView } from "./pinned-view.ts";
+import type { RowsAtOpen } from "./rows-at-open.ts";
 import type { WriteBuffer } from "./write-buffer.ts";
 import { type ShrinkOptions, Shrinker, type ShrinkPlan, type ShrinkStep } from "./shrink.ts";
 import { WriteBuffers } from "./write-buffers.ts";
@@ -98,6 +99,7 @@ export class Backend implements BackendReader {
   /**
    * Opens or creates `path`, with all buckets of a 3.6 database.
    *
+   * @param rows - unused if the database is read-only.
    * @throws {CorruptionError} if the file is corrupt.
    * @throws {DiskError}
    */
@@ -107,11 +109,12 @@ export class Backend implements BackendReader {
     log: Logger,
     path: string,
     options: BackendOptions = {},
+    rows?: RowsAtOpen,
   ): Promise<Backend> {
     const isReadOnly = options.readOnly === true;
     const bolt = boltOptions(options, initialMmapSize);
     // A member opens received files while it is serving, so that must not block. It opens its own file before serving.
-    const opening = isReadOnly ? await loadFile(disk, path, bolt) : BoltDb.openInSteps(disk, path, bolt);
+    const opening = isReadOnly ? await loadFile(disk, path, bolt) : BoltDb.openInSteps(disk, path, bolt, rows);
     const db = await slicerOf(clock).run("database open", opening);
     const tree = await openTree(db, isReadOnly, slicerOf(clock).pace("database open"));
     return new Backend(disk, clock, log, path, options, [db, tree]);

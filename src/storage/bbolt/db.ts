@@ -17,7 +17,7 @@ import { loadPage } from "./load-page.ts";
 import { readMeta, restoreAdvice } from "./meta-pages.ts";
 import { PageCache } from "./page-cache.ts";
 import type { Page } from "./page.ts";
-import { reachablePages } from "./reachable.ts";
+import { type LeafVisitor, reachablePages } from "./reachable.ts";
 import { ReadAhead } from "./read-ahead.ts";
 import { reopenDatabase } from "./reopen.ts";
 import { RunLengths } from "./run-lengths.ts";
@@ -119,8 +119,8 @@ export class BoltDb {
     return runToCompletion(BoltDb.openInSteps(disk, path, options));
   }
 
-  /** Like {@link open}, in steps. */
-  static *openInSteps(disk: Disk, path: string, options: BoltOptions): Steps<BoltDb> {
+  /** Like {@link open}, in steps. @param visitor - unused if the file is read-only. */
+  static *openInSteps(disk: Disk, path: string, options: BoltOptions, visitor?: LeafVisitor): Steps<BoltDb> {
     const readOnly = options.readOnly === true;
     const file = disk.open(path, readOnly ? "read" : "create", 0o600);
     try {
@@ -132,7 +132,7 @@ export class BoltDb {
       file.close();
       throw error;
     }
-    return yield* BoltDb.load(file, file.size(), path, options);
+    return yield* BoltDb.load(file, file.size(), path, options, visitor);
   }
 
   /** Creates an empty database without blocking. Nothing is durable until {@link startSyncing}. @throws {DiskError} */
@@ -149,7 +149,7 @@ export class BoltDb {
   }
 
   /** Reads an existing database in steps. Takes ownership of `file`, and closes it if a step throws. */
-  static *load(file: DiskFile, size: number, path: string, options: BoltOptions): Steps<BoltDb> {
+  static *load(file: DiskFile, size: number, path: string, options: BoltOptions, visitor?: LeafVisitor): Steps<BoltDb> {
     try {
       const reads = new StagedFile(
         file,
@@ -159,7 +159,7 @@ export class BoltDb {
       const meta = yield* reading(() => readMeta(reads, file.path));
       const db = new BoltDb({ file, reads, size }, path, options, meta);
       db.#checkBounds();
-      if (options.readOnly !== true) db.#host.freelist = yield* db.#findFree();
+      if (options.readOnly !== true) db.#host.freelist = yield* db.#findFree(visitor);
       db.#freePages = db.#host.freelist.freeCount;
       return db;
     } catch (error) {
@@ -399,27 +399,29 @@ export class BoltDb {
    * Reads the stored free list, or derives it from the unreachable pages. Either way, every reachable page is validated
    * once.
    */
-  *#findFree(): Steps<Freelist> {
+  *#findFree(visitor?: LeafVisitor): Steps<Freelist> {
     const freelist = new Freelist();
     const { highWater, freelist: stored } = this.#host.meta;
     freelist.grow(highWater);
-    const scan = this.#readAhead(highWater, true);
+    const tx = this.peek();
+    const header = stored === undefined ? undefined : yield* reading(() => this.#freelistHeader(stored));
     const reachable = yield* reachablePages({
       file: this.#file,
       runs: this.#host.runs,
       meta: this.#host.meta,
-      page: (id) => this.#page(id, highWater),
-      transientPage: (id) => scan.page(id),
+      visitor,
+      freelistRun: header?.run ?? 0,
+      page: (id) => this.#cache.get(id) ?? this.#loadBypassingCache(id, highWater),
+      readAhead: (wait, id) => tx.readAhead(wait, id, "scan"),
       corrupt: (what, page) => this.#corrupt(what, page),
     });
-    scan.close();
-    if (stored === undefined) {
+    if (stored === undefined || header === undefined) {
       for (let id = 2; id < highWater; id++) {
         if (reachable[id] === 0) freelist.addFree(id);
         if (id % pageIdsPerStep === 0) yield;
       }
     } else {
-      const { count } = yield* reading(() => this.#freelistHeader(stored));
+      const { count } = header;
       for (let first = 0; first < count; first += pageIdsPerStep) {
         for (const id of yield* reading(() => this.#readFreelist(stored, count, first))) {
           if (id < 2 || id >= highWater) this.#corrupt(`free page ${id} outside [2, ${highWater})`, stored);

@@ -14,8 +14,7 @@ async function chunksOf(waits: number, failsAt?: number) {
       return text.copy(target, 0, position);
     },
   };
-  const layout = { totalBytes: 18, strideBytes: 4, overlapBytes: 1 };
-  for (const wait of visitChunks(file, layout, (bytes) => found.chunks.push(Buffer.from(bytes).toString()))) {
+  for (const wait of visitChunks(file, 18, 4, (bytes) => found.chunks.push(Buffer.from(bytes).toString()))) {
     if (found.chunks.length < waits) await new Promise<void>((resolve) => wait?.begin(resolve));
   }
   return found;
@@ -26,7 +25,7 @@ test.each([
   [1, 2],
   [5, 0],
 ])("with %i waits, %i reads block", async (waits, blockingReads) => {
-  expect(await chunksOf(waits)).toEqual({ chunks: ["abcde", "efghi", "ijklm", "mnopq", "q"], blockingReads });
+  expect(await chunksOf(waits)).toEqual({ chunks: ["abcd", "efgh", "ijkl", "mnop", "q"], blockingReads });
 });
 
 test("reports the error of a chunk that was read ahead", async () => {

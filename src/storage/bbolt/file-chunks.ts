@@ -8,25 +8,18 @@ const readsMax = 3;
 
 type ReadableFile = Pick<DiskFile, "read" | "readSync">;
 
-export interface ChunkLayout {
-  readonly totalBytes: number;
-  /** The distance between the starts of two chunks. */
-  readonly strideBytes: number;
-  /** Each chunk extends this far into the next. */
-  readonly overlapBytes: number;
-}
-
 /** @param visit - borrows bytes that begin at the start of their buffer. Each call is one step. */
 export function* visitChunks(
   file: ReadableFile,
-  { totalBytes, strideBytes, overlapBytes }: ChunkLayout,
+  totalBytes: number,
+  chunkBytes: number,
   visit: (bytes: Uint8Array, position: number) => void,
 ): Steps<void> {
   const queue: ChunkRead[] = [];
   let spare: Uint8Array | undefined;
   for (let position = 0; position < totalBytes || queue.length > 0;) {
-    for (; position < totalBytes && queue.length < readsMax; position += strideBytes) {
-      const length = Math.min(strideBytes + overlapBytes, totalBytes - position);
+    for (; position < totalBytes && queue.length < readsMax; position += chunkBytes) {
+      const length = Math.min(chunkBytes, totalBytes - position);
       queue.push(new ChunkRead(file, spare?.subarray(0, length) ?? new Uint8Array(length), position, queue));
       spare = undefined;
     }
