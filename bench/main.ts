@@ -12,6 +12,7 @@ import { faults } from "./faults/compare.ts";
 import { kubernetes } from "./kubernetes/compare.ts";
 import { leases } from "./leases.ts";
 import { limits } from "./limits.ts";
+import { maintenance } from "./maintenance/compare.ts";
 import { matrix } from "./matrix.ts";
 import { migration } from "./migration/compare.ts";
 import { operations } from "./operations.ts";
@@ -38,6 +39,7 @@ const implementations: { [Name in ScenarioName]: (options: OptionsOf<Name>) => P
   operations,
   large,
   size,
+  maintenance,
   leases,
   tenants,
   audit,

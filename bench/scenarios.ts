@@ -13,6 +13,7 @@ import {
   type Values,
   withDefault,
 } from "./options.ts";
+import { shapeNames } from "./size/objects.ts";
 
 const rounds = withDefault(count, 3, 1);
 const seconds = withDefault(positive, 3, 1);
@@ -39,6 +40,11 @@ const seedRange = {
   },
 };
 const servers = { go, contender };
+const programs = {
+  go: text("a directory with upstream's etcd, etcdctl and etcdutl"),
+  quorate: text("a directory with quorate's etcd, etcdctl and etcdutl"),
+  contender,
+};
 
 export const commonOptions = {
   folder: text("a directory on the disk to measure"),
@@ -173,12 +179,22 @@ export const scenarios = {
     },
   },
   size: {
-    summary: "Restart, list, compaction, defragmentation and a new member with millions of objects",
+    summary: "Each operation that depends on the size of the database, on one member with millions of keys",
     options: {
+      shape: withDefault(oneOf(...shapeNames), "objects"),
       gibibytes: withDefault(positive, 16),
-      go: text("a directory with upstream's etcd and etcdutl"),
-      quorate: text("a directory with quorate's etcd and etcdutl"),
-      contender,
+      count: { ...count, expected: "a number of keys, instead of --gibibytes" },
+      ...programs,
+    },
+  },
+  maintenance: {
+    summary: "The Kubernetes guide's procedures on three members with a large database and steady writes; needs root",
+    options: {
+      gigabytes: withDefault(positive, 8),
+      rate: withDefault(positive, 500),
+      "memory-mib": withDefault(nonNegative, 2048),
+      ...programs,
+      json,
     },
   },
   leases: {

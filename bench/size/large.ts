@@ -1,15 +1,13 @@
 /** A database of large values, far larger than the page cache, on one member. Needs twice its size on disk, for the WAL and the database. */
-import { methods } from "../../src/client/methods.ts";
-import type { Client } from "../../src/client/tools/client.ts";
 import { connect } from "../connect.ts";
 import { findContenders } from "../contenders.ts";
-import { callOptions, compact, fill, forEach } from "../database.ts";
+import { compact, fill, forEach } from "../database.ts";
 import { RawClient } from "../raw-client.ts";
 import { mebibytes } from "../report.ts";
 import { keyOf, list, range } from "../requests.ts";
 import type { OptionsOf } from "../scenarios.ts";
 import { Member } from "./member.ts";
-import { call } from "./operations.ts";
+import { call, receiveSnapshot } from "./operations.ts";
 import { measurePhases } from "./phases.ts";
 
 const pageBytes = 24 << 20;
@@ -58,11 +56,4 @@ export async function large(options: OptionsOf<"large">): Promise<void> {
     client.close();
   });
   console.log(`${rejections} puts were rejected and retried because backend commits lagged`);
-}
-
-async function receiveSnapshot(client: Client): Promise<void> {
-  const stream = await client.open(methods.snapshot, callOptions);
-  await stream.send({});
-  stream.halfClose();
-  for await (const _ of stream);
 }

@@ -1,9 +1,8 @@
 /** A member whose addresses survive restarts, and the kernel's counters for its process. */
 import { execFileSync } from "node:child_process";
 import { mkdirSync, readdirSync, rmSync, statSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { freePorts } from "../../test/support/process.ts";
-import { restore } from "../cluster.ts";
 import { type Contender, type MemberAddresses, RunningServer, type TlsFiles } from "../servers.ts";
 import { diskReadBytesOf, noUsage, type Usage, usageOf } from "../usage.ts";
 
@@ -17,9 +16,15 @@ export interface MemberOptions {
 
 export type MemberUsage = Usage & { readonly diskReadBytes: number };
 
+/** A process, or a series of them. */
+export interface Measured {
+  readonly name: string;
+  usage(): MemberUsage;
+}
+
 const readyTimeoutMs = 1_800_000;
 
-export class Member {
+export class Member implements Measured {
   readonly name: string;
   readonly port: number;
   readonly peerUrl: string;
@@ -46,16 +51,21 @@ export class Member {
     return statSync(join(this.#folder, "data", "member", "snap", "db")).size;
   }
 
-  /** Uses the `etcdutl` next to the server's executable. */
-  restore(database: string): Promise<void> {
-    const etcdutl = join(dirname(this.#options.contender.command), "etcdutl");
-    return restore({ database, etcdutl }, this.#folder, this.#addresses([]));
+  /** For `etcdutl`. @param cluster - includes this member. */
+  restoreArguments(snapshot: string, cluster: readonly Member[]): string[] {
+    const { name, peerUrl, initialCluster } = this.#addresses(cluster.filter((each) => each !== this));
+    const identity = [
+      `--name=${name}`,
+      `--initial-cluster=${initialCluster}`,
+      `--initial-advertise-peer-urls=${peerUrl}`,
+    ];
+    return ["snapshot", "restore", snapshot, `--data-dir=${join(this.#folder, "data")}`, ...identity];
   }
 
   /** Resolves when the member serves clients. @param others - the running members that it joins. */
   async start(others: readonly Member[] = []): Promise<void> {
     const { contender, folder, tls } = this.#options;
-    const args = [`--initial-cluster-state=${others.length > 0 ? "existing" : "new"}`];
+    const args = [...contender.args, `--initial-cluster-state=${others.length > 0 ? "existing" : "new"}`];
     await RunningServer.startAt(
       { ...contender, args, logFile: join(folder, `${this.name}.log`), readyTimeoutMs },
       this.#folder,

@@ -7,7 +7,7 @@ import { RangeRequest, TxnRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts
 import { callOptions } from "../database.ts";
 import type { RawClient } from "../raw-client.ts";
 import type { Member } from "./member.ts";
-import { type Objects, resources, valueBytesMin } from "./objects.ts";
+import { type Objects, resources } from "./objects.ts";
 
 /** As the watch cache of the Kubernetes API server. */
 const pageObjects = 10_000;
@@ -23,7 +23,7 @@ export async function list(raw: RawClient, objects: Objects, revision: bigint): 
       const key = objects.key(order * objects.perResource + from);
       const request = RangeRequest.create({ key, rangeEnd, revision, limit: BigInt(pageObjects) });
       const bytes = await call(raw, "Range", RangeRequest.encode(request).finish());
-      assert(bytes > Math.min(pageObjects, objects.perResource - from) * valueBytesMin, "a page is incomplete");
+      assert(bytes > Math.min(pageObjects, objects.perResource - from) * objects.valueBytesMin, "a page is incomplete");
     }
   }
 }
@@ -35,7 +35,9 @@ export async function update(raw: RawClient, objects: Objects, from: number, to:
     while (next < to) {
       const length = Math.min(putsPerTxn, to - next);
       const indexes = new Set(Array.from({ length }, () => objects.updatedAt(next++)));
-      const success = [...indexes].map((at) => ({ requestPut: { key: objects.key(at), value: objects.value(at) } }));
+      const success = [...indexes].map((at) => ({
+        requestPut: { key: objects.key(at), value: objects.value(at), lease: objects.lease(at) },
+      }));
       await call(raw, "Txn", TxnRequest.encode(TxnRequest.fromPartial({ success })).finish());
     }
   };
@@ -60,8 +62,20 @@ export async function underLoad(raw: RawClient, objects: Objects, operation: () 
 export async function join(client: Client, leader: Member, joiner: Member, joinerClient: Client): Promise<void> {
   await client.call(methods.memberAdd, { peerURLs: [joiner.peerUrl], isLearner: true }, callOptions);
   await joiner.start([leader]);
-  const { raftIndex } = await client.call(methods.status, {}, callOptions);
-  while ((await joinerClient.call(methods.status, {}, callOptions)).raftAppliedIndex < raftIndex) await sleep(100);
+  await catchUp(joinerClient, client);
+}
+
+/** Waits until `follower` has applied what `other` has committed now. */
+export async function catchUp(follower: Client, other: Client): Promise<void> {
+  const { raftIndex } = await other.call(methods.status, {}, callOptions);
+  while ((await follower.call(methods.status, {}, callOptions)).raftAppliedIndex < raftIndex) await sleep(100);
+}
+
+export async function receiveSnapshot(client: Client): Promise<void> {
+  const stream = await client.open(methods.snapshot, callOptions);
+  await stream.send({});
+  stream.halfClose();
+  for await (const _ of stream);
 }
 
 /** @throws unless the member holds every object. */

@@ -1,7 +1,7 @@
 /** Measures one operation at a time: its duration, each member's CPU time and memory, and what a probe client sees. */
 import type { Client } from "../../src/client/tools/client.ts";
 import { format, mebibytes, print } from "../report.ts";
-import type { Member, MemberUsage } from "./member.ts";
+import type { Measured, Member, MemberUsage } from "./member.ts";
 import { probe } from "./probe.ts";
 
 const sampleMs = 50;
@@ -35,12 +35,14 @@ export async function measurePhases(members: readonly Member[], run: (phases: Ph
 }
 
 export class Phases {
+  /** By phase, the sum over its processes. */
+  readonly cpuSeconds = new Map<string, number>();
   readonly #lines = [header];
 
   /** A failed operation is reported in its line. @param prober - undefined if no member serves clients meanwhile. */
   async measure(
     name: string,
-    members: readonly Member[],
+    members: readonly Measured[],
     prober: Client | undefined,
     operation: () => Promise<unknown>,
     processedBytes = NaN,
@@ -58,6 +60,10 @@ export class Phases {
     isDone = true;
     clearInterval(sampler);
     const usages = meters.map((meter) => meter.figures());
+    this.cpuSeconds.set(
+      name,
+      usages.reduce((sum, [cpuSeconds]) => sum + Number(cpuSeconds), 0),
+    );
     const seen = await probing;
     const probed = seen ? [seen.stallMs.toFixed(0), String(seen.failures), String(seen.elections)] : ["-", "-", "-"];
     if (outcome !== "") process.exitCode = 1;
@@ -80,12 +86,12 @@ export class Phases {
 }
 
 class Meter {
-  readonly #member: Member;
+  readonly #member: Measured;
   readonly #before: MemberUsage;
   #anonymousPeak = 0;
   #residentPeak = 0;
 
-  constructor(member: Member) {
+  constructor(member: Measured) {
     this.#member = member;
     this.#before = this.sample();
   }
@@ -101,6 +107,9 @@ class Meter {
     const now = this.sample();
     const read = now.diskReadBytes - this.#before.diskReadBytes;
     const sizes = [read, now.anonymousBytes, this.#anonymousPeak, now.residentBytes, this.#residentPeak];
-    return [(now.cpuSeconds - this.#before.cpuSeconds).toFixed(1), ...sizes.map(mebibytes)];
+    return [
+      (now.cpuSeconds - this.#before.cpuSeconds).toFixed(2),
+      ...sizes.map((bytes) => (Number.isNaN(bytes) ? "-" : mebibytes(bytes))),
+    ];
   }
 }
