@@ -136,8 +136,12 @@ function expectHashes(database: string, recorded: RestoredMember["shows"]["hashk
   expect(checkDatabase(db)).toEqual([]);
   inTransaction(db, (tx) => {
     for (const { revision, hash, compact_revision: compactRevision } of recorded) {
-      if (hash === undefined) expect(() => hashKeyValues(tx, revision)).toThrow(/compacted|future/);
-      else expect(hashKeyValues(tx, revision)).toMatchObject({ hash, compactRevision: Number(compactRevision) });
+      if (hash === undefined) expect(() => hashKeyValues(tx, revision, expect.unreachable)).toThrow(/compacted|future/);
+      else
+        expect(hashKeyValues(tx, revision, expect.unreachable)).toMatchObject({
+          hash,
+          compactRevision: Number(compactRevision),
+        });
     }
   });
   db.close();

@@ -1,8 +1,9 @@
 import { messageOf } from "../../base/errors.ts";
+import type { TemporaryFiles } from "../../offline/inspect/temporary-files.ts";
 import type { BoltDb } from "../../storage/bbolt/db.ts";
 import { NodeDisk } from "../../platform/node/disk.ts";
 import { CommandFailure, ExitCode } from "../shared/failure.ts";
-import { openSnapshotDatabase } from "../shared/snapshot-database.ts";
+import { openSnapshotDatabase, temporaryFilesFor } from "../shared/snapshot-database.ts";
 import type { Terminal } from "../shared/terminal.ts";
 import { ToolLogger } from "../shared/tool-logger.ts";
 
@@ -10,14 +11,14 @@ import { ToolLogger } from "../shared/tool-logger.ts";
 export async function readDatabase<Value>(
   path: string,
   terminal: Terminal,
-  read: (db: BoltDb) => Value,
+  read: (db: BoltDb, createFile: TemporaryFiles) => Value,
 ): Promise<Value> {
   const disk = new NodeDisk(new ToolLogger(terminal.error, { caller: "etcdutl/database.ts" }));
   try {
     disk.stat(path);
     const db = await openSnapshotDatabase(disk, path);
     try {
-      return read(db);
+      return read(db, temporaryFilesFor(disk, path));
     } finally {
       db.close();
     }

@@ -3,6 +3,7 @@ import { randomUUID } from "node:crypto";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { runToCompletion } from "../../base/steps.ts";
+import { type TemporaryFiles, unlinkedFiles } from "../../offline/inspect/temporary-files.ts";
 import { formatOfFile, type GivenFile } from "../../offline/unpack/file-format.ts";
 import { type Disk, DiskError, type DiskFile } from "../../platform/disk.ts";
 import { BoltDb } from "../../storage/bbolt/db.ts";
@@ -15,7 +16,7 @@ export async function openSnapshotDatabase(disk: Disk, path: string, decrypt?: D
   let file = disk.open(path, "read");
   const convert = async (write: (source: DiskFile, target: DiskFile) => Promise<void>): Promise<void> => {
     const source = file;
-    file = createUnlinkedFile(disk, dirname(path));
+    file = createPlainFile(disk, path);
     await write(source, file).finally(() => source.close());
   };
   try {
@@ -37,21 +38,25 @@ async function unpack(disk: Disk, source: DiskFile, given: GivenFile, file: Disk
   await unpackSnapshot(source, given, { file, directory, freeBytes, spaceAdvice: "set TMPDIR to a larger disk" });
 }
 
-/**
- * The name is removed before anything is written, so no copy of the data remains, however the process ends.
- *
- * @param fallback - used in a container without a writable temporary directory.
- */
-export function createUnlinkedFile(disk: Disk, fallback: string, purpose = "unpack the snapshot"): DiskFile {
-  for (const directory of [tmpdir(), fallback]) {
-    const path = join(directory, `.quorate-${randomUUID()}`);
+/** In the temporary directory or, in a container where that is not writable, next to the snapshot. */
+export function temporaryFilesFor(disk: Disk, snapshotPath: string): TemporaryFiles {
+  const createIn = (directory: string): DiskFile => unlinkedFiles(disk, join(directory, `.quorate-${randomUUID()}`))();
+  return () => {
     try {
-      const file = disk.open(path, "createNew", 0o600);
-      disk.remove(path);
-      return file;
+      return createIn(tmpdir());
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
+      return createIn(dirname(snapshotPath));
     }
+  };
+}
+
+function createPlainFile(disk: Disk, snapshotPath: string): DiskFile {
+  try {
+    return temporaryFilesFor(disk, snapshotPath)();
+  } catch (cause) {
+    if (!(cause instanceof DiskError)) throw cause;
+    const advice = "set TMPDIR to a writable directory";
+    throw new Error(`cannot create a file in ${tmpdir()} to unpack the snapshot: ${advice}`, { cause });
   }
-  throw new Error(`cannot create a file in ${tmpdir()} to ${purpose}: set TMPDIR to a writable directory`);
 }

@@ -14,7 +14,9 @@ import type { BoltDb } from "../../storage/bbolt/db.ts";
 import type { Tx } from "../../storage/bbolt/tx.ts";
 import { decodeKeyValue } from "../../wire/hot/key-value.ts";
 import { bucketNames, compactRevision, newestRevision } from "./database.ts";
-import type { KeyTotals } from "./key-totals.ts";
+import { KeySorter } from "./key-sorter.ts";
+import { type KeyTotal, keyTotalFormat } from "./key-totals.ts";
+import type { TemporaryFiles } from "./temporary-files.ts";
 
 export interface FileUsage extends UsageReport, TopKeys {
   readonly sizeBytes: number;
@@ -26,8 +28,7 @@ export interface FileUsage extends UsageReport, TopKeys {
 }
 
 export interface FileUsageOptions {
-  /** Empty. The caller closes it. */
-  readonly totals: KeyTotals;
+  readonly createFile: TemporaryFiles;
   /** The maximum length of each list of keys. */
   readonly limit: number;
   readonly rule?: MainPrefixRule;
@@ -41,10 +42,11 @@ const scanShare = 0.7;
 /** @throws {Error} from a step, if the file is corrupt or not etcd's. */
 export function* fileUsage(db: BoltDb, options: FileUsageOptions): Steps<FileUsage> {
   const tx = db.begin(false);
+  const totals = new KeySorter(keyTotalFormat, options.createFile);
   try {
     const keyBucket = tx.bucket(buckets.key.bytes);
     if (keyBucket === undefined) throw new Error('it is a bbolt database without etcd\'s bucket "key"');
-    const rows = yield* scanRows(tx, keyBucket, options);
+    const rows = yield* scanRows(tx, keyBucket, totals, options);
     let usedBytes =
       rows.pageBytes + (2 + (db.meta.freelist === undefined ? 0 : db.storedFreelistPages())) * tx.pageSize;
     usedBytes += yield* scanPages(tx, tx.root);
@@ -54,8 +56,15 @@ export function* fileUsage(db: BoltDb, options: FileUsageOptions): Steps<FileUsa
     }
     const compacted = Math.max(0, compactRevision(tx));
     const revision = Math.max(1, compacted, newestRevision(tx));
-    return { ...(yield* sumKeys(rows, options)), sizeBytes: tx.size, usedBytes, revision, compactRevision: compacted };
+    return {
+      ...(yield* sumKeys(rows, totals, options)),
+      sizeBytes: tx.size,
+      usedBytes,
+      revision,
+      compactRevision: compacted,
+    };
   } finally {
+    totals.close();
     tx.rollback();
   }
 }
@@ -66,14 +75,21 @@ interface ScannedRows {
   readonly separator: PrefixSeparator;
 }
 
-function* scanRows(tx: Tx, bucket: Bucket, { totals, onProgress }: FileUsageOptions): Steps<ScannedRows> {
+function* scanRows(
+  tx: Tx,
+  bucket: Bucket,
+  totals: KeySorter<KeyTotal>,
+  { onProgress }: FileUsageOptions,
+): Steps<ScannedRows> {
   const sample = new EvenSample();
   let rowBytes = 0;
   const pageBytes = yield* scanPages(tx, bucket, {
     visit(rowKey, row) {
       const key = asBuffer(decodeKeyValue(row).key);
-      rowBytes += sizeOfRow(row);
-      if (totals.add(key.toString("latin1"), sizeOfRow(row), decodeRowKey(rowKey).tombstone)) sample.offer(key);
+      const bytes = sizeOfRow(row);
+      const liveBytes = decodeRowKey(rowKey).tombstone ? 0 : bytes;
+      rowBytes += bytes;
+      if (totals.add({ key: key.toString("latin1"), liveBytes, rows: 1, bytes })) sample.offer(key);
     },
     *betweenSteps(scannedBytes) {
       onProgress?.((scanShare * scannedBytes) / tx.size);
@@ -116,8 +132,12 @@ function* scanPages(tx: Tx, bucket: Bucket, reader?: RowReader): Steps<number> {
   }
 }
 
-function* sumKeys({ rowBytes, separator }: ScannedRows, options: FileUsageOptions): Steps<UsageReport & TopKeys> {
-  const { totals, limit, rule, onProgress } = options;
+function* sumKeys(
+  { rowBytes, separator }: ScannedRows,
+  totals: KeySorter<KeyTotal>,
+  options: FileUsageOptions,
+): Steps<UsageReport & TopKeys> {
+  const { limit, rule, onProgress } = options;
   const sums = new PrefixSums(separator, rowBytes * listedShare, rule);
   const [largest, mostRevised] = [new TopList<KeyUsage>(limit), new TopList<KeyUsage>(limit)];
   const total = { keys: 0, liveBytes: 0, historyRows: 0, historyBytes: 0 };

@@ -8,6 +8,7 @@ import { buckets } from "../../storage/backend/bucket.ts";
 import { decodeRowKey } from "../../storage/backend/row-key.ts";
 import { compactRevision, newestRevision, scanBucket } from "./database.ts";
 import { liveRows, RowSet } from "./live-rows.ts";
+import type { TemporaryFiles } from "./temporary-files.ts";
 
 export interface FileHash {
   readonly hash: number;
@@ -17,13 +18,13 @@ export interface FileHash {
 }
 
 /** @param revision - 0 = the newest. @throws {Error} when the file does not hold it. */
-export function hashKeyValues(tx: Tx, revision: number): FileHash {
+export function hashKeyValues(tx: Tx, revision: number, createFile: TemporaryFiles): FileHash {
   const compacted = compactRevision(tx);
   const current = Math.max(newestRevision(tx), compacted, 1);
   if (revision > 0 && revision < compacted) throw new Error("mvcc: required revision has been compacted");
   if (revision > current) throw new Error("mvcc: required revision is a future revision");
   const hashRevision = revision === 0 ? current : revision;
-  const kept = compacted > 0 ? liveRows(tx, hashRevision) : new RowSet(0);
+  const kept = compacted > 0 ? liveRows(tx, hashRevision, createFile) : new RowSet(0);
   let hash = updateCrc32c(0, buckets.key.bytes);
   let row = 0;
   scanBucket(tx, buckets.key.bytes, (key, value) => {

@@ -1,23 +1,27 @@
 /**
- * Finds the row that holds each key's value, without keeping the keys in memory. A table of limited size maps a 96-bit fingerprint
- * of the key to its newest row. If the keys do not fit, they are divided by fingerprint, and the file is scanned once for each part.
+ * Finds the row that holds each key's value, in one scan and without keeping the keys in memory. A table of limited size maps a
+ * 96-bit fingerprint of the key to its newest row. A full table is moved to a temporary file, at most 16 bytes per row, whose
+ * partitions are then loaded one by one. Without that file, the database is scanned once for each part of the keys that fits.
  *
  * Fingerprints are seeded randomly. Among 100 million keys, the probability of any collision is below 10^-13.
  */
 import { randomFillSync } from "node:crypto";
 import { hashKey } from "../../base/key-hash.ts";
+import { DiskError, type DiskFile } from "../../platform/disk.ts";
 import { buckets } from "../../storage/backend/bucket.ts";
 import { decodeRowKey } from "../../storage/backend/row-key.ts";
 import type { Tx } from "../../storage/bbolt/tx.ts";
 import { decodeKeyValue } from "../../wire/hot/key-value.ts";
 import { scanBucket } from "./database.ts";
+import { FingerprintTable, PartitionFile, type Records, type RecordVisitor, recordWords } from "./fingerprint-table.ts";
+import type { TemporaryFiles } from "./temporary-files.ts";
 
 /** A table of 24 MiB. */
-const keysPerScanDefault = 1_250_000;
-const loadFactor = 0.8;
-/** Three words of fingerprint, then the state: one of the two below, or {@link firstRow} plus the row number. */
-const slotWords = 4;
-const [empty, deleted, firstRow] = [0, 1, 2];
+const tableKeysDefault = 1_250_000;
+/** A leaf's element header and a row key. */
+const rowBytesMin = 33;
+/** The state of a record is `deleted`, or `firstRow` plus the row number. */
+const [deleted, firstRow] = [1, 2];
 
 /** A set of rows of the `key` bucket, which are numbered from 0 in order. One bit per row. */
 export class RowSet {
@@ -40,79 +44,76 @@ export class RowSet {
 }
 
 /** The newest row at or before `revision` of every key, unless that row is a tombstone. */
-export function liveRows(tx: Tx, revision: number, keysPerScan = keysPerScanDefault): RowSet {
-  let rowCount = 0;
-  scanBucket(tx, buckets.key.bytes, () => ++rowCount > 0);
-  const live = new RowSet(rowCount);
-  const table = new NewestRows(Math.min(rowCount, keysPerScan));
-  const collect = (part: number, parts: number): void => {
-    table.reset(part, parts);
-    const fullAt = fill(table, tx, revision);
-    if (fullAt === undefined) return table.addTo(live);
-    const split = Math.ceil((1.1 * rowCount) / fullAt);
-    for (let index = 0; index < split; index++) collect(part + index * parts, parts * split);
-  };
-  collect(0, 1);
-  return live;
-}
-
-/** @returns the row at which the table was full; undefined if all keys fit. */
-function fill(table: NewestRows, tx: Tx, revision: number): number | undefined {
-  let row = 0;
-  let fits = true;
-  scanBucket(tx, buckets.key.bytes, (key, value) => {
-    const { main, tombstone } = decodeRowKey(key);
-    if (main > revision) return false;
-    fits = table.set(decodeKeyValue(value).key, tombstone ? deleted : firstRow + row);
-    row++;
-    return fits;
-  });
-  return fits ? undefined : row;
-}
-
-/** A hash table with linear probing, for the keys of one part. */
-class NewestRows {
-  readonly #seeds = randomFillSync(new Int32Array(6));
-  readonly #words: Uint32Array;
-  readonly #capacity: number;
-  #size = 0;
-  #part = 0;
-  #parts = 1;
-
-  constructor(capacity: number) {
-    this.#capacity = capacity;
-    this.#words = new Uint32Array((Math.ceil(capacity / loadFactor) + 1) * slotWords);
-  }
-
-  reset(part: number, parts: number): void {
-    if (this.#size > 0) this.#words.fill(empty);
-    this.#size = 0;
-    this.#part = part;
-    this.#parts = parts;
-  }
-
-  /** Ignores a key of another part. @returns false when the table is full. */
-  set(key: Uint8Array, state: number): boolean {
-    const seeds = this.#seeds;
-    const words = this.#words;
-    const first = hashKey(key, seeds[0], seeds[1]);
-    if (first % this.#parts !== this.#part) return true;
-    const second = hashKey(key, seeds[2], seeds[3]);
-    const third = hashKey(key, seeds[4], seeds[5]);
-    let at = (second * slotWords) % words.length;
-    while (words[at + 3] !== empty && (words[at] !== first || words[at + 1] !== second || words[at + 2] !== third)) {
-      at = (at + slotWords) % words.length;
+export function liveRows(tx: Tx, revision: number, createFile: TemporaryFiles, tableKeys = tableKeysDefault): RowSet {
+  const capacity = Math.min(tableKeys, Math.ceil(tx.size / rowBytesMin));
+  const table = new FingerprintTable(capacity);
+  const scan = rowScanner(tx, revision);
+  let file: DiskFile | undefined;
+  let overflow: PartitionFile | undefined;
+  /** @returns false if the file cannot be created or written. */
+  const spill = (): boolean => {
+    try {
+      const target = (overflow ??= new PartitionFile((file = createFile()), capacity));
+      table.forEach((words, at) => target.add(words, at));
+      table.reset();
+      return true;
+    } catch (error) {
+      if (error instanceof DiskError) return false;
+      throw error;
     }
-    if (words[at + 3] === empty && ++this.#size > this.#capacity) return false;
-    words[at] = first;
-    words[at + 1] = second;
-    words[at + 2] = third;
-    words[at + 3] = state;
-    return true;
+  };
+  try {
+    let count = 0;
+    let isComplete = true;
+    scan((words, at) => {
+      count++;
+      isComplete &&= table.set(words, at) || (spill() && table.set(words, at));
+      return true;
+    });
+    const live = new RowSet(count);
+    if (isComplete && overflow === undefined) addLive(table, live);
+    else if (isComplete && spill()) for (const partition of overflow!.partitions()) collect(partition, table, live);
+    else collect({ count, scan }, table, live);
+    return live;
+  } finally {
+    file?.close();
   }
+}
 
-  addTo(rows: RowSet): void {
-    const words = this.#words;
-    for (let at = 3; at < words.length; at += slotWords) if (words[at] >= firstRow) rows.add(words[at] - firstRow);
-  }
+/** Every scan yields the same records, one for each row. */
+function rowScanner(tx: Tx, revision: number): (visit: RecordVisitor) => void {
+  const seeds = randomFillSync(new Int32Array(6));
+  const record = new Uint32Array(recordWords);
+  return (visit) => {
+    let row = 0;
+    scanBucket(tx, buckets.key.bytes, (rowKey, value) => {
+      const { main, tombstone } = decodeRowKey(rowKey);
+      if (main > revision) return false;
+      const { key } = decodeKeyValue(value);
+      for (let word = 0; word < 3; word++) record[word] = hashKey(key, seeds[2 * word], seeds[2 * word + 1]);
+      record[3] = tombstone ? deleted : firstRow + row;
+      row++;
+      return visit(record, 0);
+    });
+  };
+}
+
+/** Adds the live rows of one part of the records. A part that does not fit in the table is divided further. */
+function collect(records: Records, table: FingerprintTable, live: RowSet, part = 0, parts = 1): void {
+  let scanned = 0;
+  let fits = true;
+  table.reset(records.count);
+  records.scan((words, at) => {
+    scanned++;
+    return (fits = words[at] % parts !== part || table.set(words, at));
+  });
+  if (fits) return addLive(table, live);
+  const split = Math.ceil((1.1 * records.count) / scanned);
+  for (let index = 0; index < split; index++) collect(records, table, live, part + index * parts, parts * split);
+}
+
+function addLive(table: FingerprintTable, live: RowSet): void {
+  table.forEach((words, at) => {
+    if (words[at + 3] >= firstRow) live.add(words[at + 3] - firstRow);
+  });
 }

@@ -5,6 +5,7 @@ import type { BoltDb } from "../../storage/bbolt/db.ts";
 import type { Tx } from "../../storage/bbolt/tx.ts";
 import { bucketNames, inTransaction, newestRevision, scanBucket, storageVersion } from "./database.ts";
 import { liveRows } from "./live-rows.ts";
+import type { TemporaryFiles } from "./temporary-files.ts";
 
 export interface SnapshotStatus {
   /** CRC-32C over the name and all pairs of every bucket, in order. */
@@ -20,16 +21,16 @@ export interface SnapshotStatus {
 }
 
 /** @throws {Error} when the file is corrupt. */
-export function snapshotStatus(db: BoltDb): SnapshotStatus {
+export function snapshotStatus(db: BoltDb, createFile: TemporaryFiles): SnapshotStatus {
   const errors = checkDatabase(db);
   if (errors.length > 0) {
     const head = `snapshot file integrity check failed. ${errors.length} errors found.`;
     throw new Error([head, ...errors].join("\n"));
   }
-  return inTransaction(db, statusOf);
+  return inTransaction(db, (tx) => statusOf(tx, createFile));
 }
 
-function statusOf(tx: Tx): SnapshotStatus {
+function statusOf(tx: Tx, createFile: TemporaryFiles): SnapshotStatus {
   let hash = 0;
   const add = (key: Uint8Array, value: Uint8Array): boolean => {
     hash = updateCrc32c(updateCrc32c(hash, key), value);
@@ -40,5 +41,6 @@ function statusOf(tx: Tx): SnapshotStatus {
     scanBucket(tx, name, add);
   }
   const revision = newestRevision(tx);
-  return { hash, revision, totalKey: liveRows(tx, revision).size, totalSize: tx.size, version: storageVersion(tx) };
+  const totalKey = liveRows(tx, revision, createFile).size;
+  return { hash, revision, totalKey, totalSize: tx.size, version: storageVersion(tx) };
 }

@@ -4,6 +4,7 @@ import { tryRemove } from "../../platform/try-remove.ts";
 import { BoltDb } from "../../storage/bbolt/db.ts";
 import { inTransaction } from "../inspect/database.ts";
 import { type FileHash, hashKeyValues } from "../inspect/hash-kv.ts";
+import { unlinkedFiles } from "../inspect/temporary-files.ts";
 import type { GivenFile } from "../unpack/file-format.ts";
 import { quiet } from "../../platform/quiet-logger.ts";
 import { type RestoreHost, restoreSnapshot } from "./restore.ts";
@@ -38,7 +39,7 @@ export async function drill(
     );
     const db = BoltDb.open(disk, join(scratch, "member", "snap", "db"), { readOnly: true });
     try {
-      return inTransaction(db, (tx) => hashKeyValues(tx, 0));
+      return inTransaction(db, (tx) => hashKeyValues(tx, 0, unlinkedFiles(disk, join(scratch, "keys"))));
     } finally {
       db.close();
     }

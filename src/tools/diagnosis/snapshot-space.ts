@@ -4,9 +4,8 @@ import type { Steps } from "../../base/steps.ts";
 import type { KeyUsage } from "../../mvcc/usage/top-keys.ts";
 import type { PrefixUsage } from "../../mvcc/usage/usage.ts";
 import { type FileUsage, fileUsage } from "../../offline/inspect/file-usage.ts";
-import { KeyTotals } from "../../offline/inspect/key-totals.ts";
 import { digestSize, hasDigest } from "../../offline/inspect/snapshot-digest.ts";
-import type { DiskFile } from "../../platform/disk.ts";
+import type { TemporaryFiles } from "../../offline/inspect/temporary-files.ts";
 import { kubernetesRule } from "../../server/usage/main-prefix.ts";
 import { rowsOf } from "../../server/usage/rows-message.ts";
 import type { BoltDb } from "../../storage/bbolt/db.ts";
@@ -17,8 +16,7 @@ import { type MemberSpace, summarize } from "./space.ts";
 export interface SnapshotQuery {
   /** The maximum number of prefixes and keys to report. */
   readonly limit: number;
-  /** Returns an empty temporary file, if the keys do not fit in memory. */
-  readonly createFile: () => DiskFile;
+  readonly createFile: TemporaryFiles;
   readonly run: <Result>(steps: Steps<Result>) => Promise<Result>;
   /** @param share - of the work that is done, from 0 to 1. */
   readonly onProgress: (share: number) => void;
@@ -33,17 +31,9 @@ export async function readSnapshotSpace(db: BoltDb, query: SnapshotQuery): Promi
   const { limit, createFile, run, onProgress } = query;
   const before = hasDigest(db.fileSize) ? digestShare : 0;
   if (before > 0) await checkDigest(db, (share) => onProgress(share * before));
-  const totals = new KeyTotals(createFile);
-  try {
-    const onScan = (share: number): void => onProgress(before + share * (1 - before));
-    return spaceOf(
-      db.path,
-      await run(fileUsage(db, { totals, limit, rule: kubernetesRule, onProgress: onScan })),
-      limit,
-    );
-  } finally {
-    totals.close();
-  }
+  const onScan = (share: number): void => onProgress(before + share * (1 - before));
+  const usage = await run(fileUsage(db, { createFile, limit, rule: kubernetesRule, onProgress: onScan }));
+  return spaceOf(db.path, usage, limit);
 }
 
 async function checkDigest(db: BoltDb, onProgress: (share: number) => void): Promise<void> {

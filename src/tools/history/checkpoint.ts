@@ -4,46 +4,67 @@
  */
 import { createHash } from "node:crypto";
 import { asBuffer } from "../../base/bytes.ts";
+import { runToCompletion } from "../../base/steps.ts";
+import { TopList } from "../../mvcc/usage/top-keys.ts";
+import { type Keyed, KeySorter, type RecordFormat } from "../../offline/inspect/key-sorter.ts";
 import type { KeyValue } from "../../wire/gen/mvccpb/kv.ts";
+import type { SortSpace } from "./file-history.ts";
 import type { History, KeyRange } from "./history.ts";
 
 /** The keys at one revision of a history. */
 export interface Checkpoint {
   readonly revision: bigint;
   readonly range: KeyRange;
-  readonly keys: ReadonlyMap<string, Entry>;
+  /** The owner of the checkpoint closes it. */
+  readonly keys: KeySorter<Entry>;
+  /** The values of the most recently written keys. */
+  readonly digests: ReadonlyMap<string, string>;
 }
 
-interface Entry extends Pick<KeyValue, "createRevision" | "modRevision" | "version"> {
-  /** Of the value; undefined if it was not read. */
-  digest?: string;
-}
+interface Entry extends Keyed, Pick<KeyValue, "createRevision" | "modRevision" | "version"> {}
+
+const entryFormat: RecordFormat<Entry> = {
+  bytes: 24,
+  write({ createRevision, modRevision, version }, buffer, at) {
+    buffer.writeBigInt64LE(createRevision, at);
+    buffer.writeBigInt64LE(modRevision, at + 8);
+    buffer.writeBigInt64LE(version, at + 16);
+  },
+  read: (key, buffer, at) => ({
+    key,
+    createRevision: buffer.readBigInt64LE(at),
+    modRevision: buffer.readBigInt64LE(at + 8),
+    version: buffer.readBigInt64LE(at + 16),
+  }),
+};
 
 /** Histories differ in their last revisions first, so only the values of the most recently written keys are read. */
 const valuesMax = 200;
 
 const textOf = (key: Uint8Array): string => asBuffer(key).toString("latin1");
-const digestOf = (value: Uint8Array): string => createHash("sha256").update(value).digest("base64");
 
 /** @param writtenBy - the last revision of the backup that will be compared, if it is known. */
 export async function readCheckpoint(
   history: History,
+  { createFile, limits }: SortSpace,
   range: KeyRange,
   revision: bigint,
   writtenBy = revision,
 ): Promise<Checkpoint> {
-  const keys = new Map<string, Entry>();
-  for await (const kv of history.read(range, revision, { keysOnly: true })) {
-    const { createRevision, modRevision, version } = kv;
-    keys.set(textOf(kv.key), { createRevision, modRevision, version });
+  const keys = new KeySorter(entryFormat, createFile, limits);
+  const recent = new TopList<string>(valuesMax);
+  try {
+    for await (const kv of history.read(range, revision, { keysOnly: true })) {
+      const { createRevision, modRevision, version } = kv;
+      const key = textOf(kv.key);
+      keys.addBlocking({ key, createRevision, modRevision, version });
+      if (modRevision <= writtenBy) recent.offer(key, Number(modRevision));
+    }
+    return { revision, range, keys, digests: await readDigests(history, range, revision, new Set(recent.items)) };
+  } catch (error) {
+    keys.close();
+    throw error;
   }
-  const written = [...keys].filter(([, { modRevision }]) => modRevision <= writtenBy);
-  const recent = new Map(written.sort(([, a], [, b]) => Number(b.modRevision - a.modRevision)).slice(0, valuesMax));
-  for await (const { key, value } of history.read(range, revision, { filter: (each) => recent.has(textOf(each)) })) {
-    const entry = recent.get(textOf(key));
-    if (entry !== undefined) entry.digest = digestOf(value);
-  }
-  return { revision, range, keys };
 }
 
 /**
@@ -52,23 +73,46 @@ export async function readCheckpoint(
  * @param backup - begins at or before the checkpoint.
  */
 export async function leadsTo(backup: History, checkpoint: Checkpoint): Promise<boolean> {
+  const { range, digests } = checkpoint;
   const revision = backup.newest < checkpoint.revision ? backup.newest : checkpoint.revision;
-  let missing = 0;
-  for (const { createRevision } of checkpoint.keys.values()) if (createRevision <= revision) missing++;
-  for await (const kv of backup.read(checkpoint.range, revision)) {
-    const later = checkpoint.keys.get(textOf(kv.key));
-    if (later === undefined || later.createRevision > revision) {
+  const entries = runToCompletion(checkpoint.keys.sorted());
+  const nextEvidence = (): Entry | undefined => {
+    for (;;) {
+      const entry = entries.next().value;
+      if (entry === undefined || entry.createRevision <= revision) return entry;
+    }
+  };
+  const unchanged = new Set<string>();
+  let later = nextEvidence();
+  for await (const kv of backup.read(range, revision, { keysOnly: true })) {
+    const key = textOf(kv.key);
+    if (later === undefined || key < later.key) {
       if (revision === checkpoint.revision) return false;
-    } else if (precedes(kv, later, revision)) missing--;
-    else return false;
+      continue;
+    }
+    if (key !== later.key || !precedes(kv, later, revision)) return false;
+    if (later.modRevision <= revision && digests.has(key)) unchanged.add(key);
+    later = nextEvidence();
   }
-  return missing === 0;
+  if (later !== undefined) return false;
+  return [...(await readDigests(backup, range, revision, unchanged))].every(([key, own]) => own === digests.get(key));
 }
 
 /** @param kv - the key's version at `revision`. */
 function precedes(kv: KeyValue, later: Entry, revision: bigint): boolean {
   if (kv.createRevision !== later.createRevision) return false;
   if (later.modRevision > revision) return kv.version < later.version;
-  const isSameWrite = kv.modRevision === later.modRevision && kv.version === later.version;
-  return isSameWrite && (later.digest === undefined || later.digest === digestOf(kv.value));
+  return kv.modRevision === later.modRevision && kv.version === later.version;
+}
+
+async function readDigests(
+  history: History,
+  range: KeyRange,
+  revision: bigint,
+  keys: ReadonlySet<string>,
+): Promise<Map<string, string>> {
+  const digests = new Map<string, string>();
+  for await (const { key, value } of history.read(range, revision, { filter: (each) => keys.has(textOf(each)) }))
+    digests.set(textOf(key), createHash("sha256").update(value).digest("base64"));
+  return digests;
 }

@@ -1,45 +1,91 @@
-/** The MVCC history in a snapshot or database file. Each read scans the file and keeps only the selected keys in memory. */
-import { asBuffer } from "../../base/bytes.ts";
+/** The MVCC history in a snapshot or database file. Each read scans the file, and sorts the selected keys in fixed memory. */
+import { asBuffer, emptyBytes } from "../../base/bytes.ts";
+import { runToCompletion } from "../../base/steps.ts";
 import { compactRevision, newestRevision, scanBucket } from "../../offline/inspect/database.ts";
+import { type Keyed, KeySorter, type RecordFormat, type SortLimits } from "../../offline/inspect/key-sorter.ts";
+import type { TemporaryFiles } from "../../offline/inspect/temporary-files.ts";
 import { buckets } from "../../storage/backend/bucket.ts";
 import { decodeRowKey, encodeRowKey } from "../../storage/backend/row-key.ts";
 import type { Tx } from "../../storage/bbolt/tx.ts";
 import { KeyValue } from "../../wire/gen/mvccpb/kv.ts";
 import { decodeKeyValue } from "../../wire/hot/key-value.ts";
+import type { KeyValue as StoredPair } from "../../wire/hot/types.ts";
 import { type Change, type History, isInRange, type KeyRange, type ReadOptions } from "./history.ts";
 
 type Row = ReturnType<typeof decodeRowKey>;
+
+/** A key's newest row. It has every field but the value, so that a list of keys needs no lookups. */
+interface KeyRow extends Keyed, Row, Omit<StoredPair, "key" | "value"> {}
+
+const keyRowFormat: RecordFormat<KeyRow> = {
+  bytes: 49,
+  write(row, buffer, at) {
+    buffer.writeDoubleLE(row.main, at);
+    buffer.writeDoubleLE(row.sub, at + 8);
+    buffer.writeDoubleLE(row.createRevision, at + 16);
+    buffer.writeDoubleLE(row.modRevision, at + 24);
+    buffer.writeDoubleLE(row.version, at + 32);
+    buffer.writeBigInt64LE(row.lease, at + 40);
+    buffer[at + 48] = Number(row.tombstone);
+  },
+  read: (key, buffer, at) => ({
+    key,
+    main: buffer.readDoubleLE(at),
+    sub: buffer.readDoubleLE(at + 8),
+    createRevision: buffer.readDoubleLE(at + 16),
+    modRevision: buffer.readDoubleLE(at + 24),
+    version: buffer.readDoubleLE(at + 32),
+    lease: buffer.readBigInt64LE(at + 40),
+    tombstone: buffer[at + 48] === 1,
+  }),
+};
+
+export interface SortSpace {
+  readonly createFile: TemporaryFiles;
+  readonly limits?: SortLimits;
+}
 
 export class FileHistory implements History {
   readonly oldest: bigint;
   readonly newest: bigint;
   readonly #tx: Tx;
+  readonly #space: SortSpace;
 
   /** @param tx - stays open while the history is used. @param newestMax - later revisions are ignored. */
-  constructor(tx: Tx, newestMax?: bigint) {
+  constructor(tx: Tx, space: SortSpace, newestMax?: bigint) {
     this.#tx = tx;
+    this.#space = space;
     const oldest = Math.max(1, compactRevision(tx));
     const newest = BigInt(Math.max(oldest, newestRevision(tx)));
     this.oldest = BigInt(oldest);
     this.newest = newestMax !== undefined && newestMax < newest ? newestMax : newest;
   }
 
-  async *read(range: KeyRange, revision: bigint, { filter }: ReadOptions = {}): AsyncIterable<KeyValue> {
-    const rows = new Map<string, Row>();
-    this.#scan(range, 0n, revision, (key, row) => {
-      if (filter?.(key) === false) return;
-      if (row.tombstone) rows.delete(asBuffer(key).toString("latin1"));
-      else rows.set(asBuffer(key).toString("latin1"), row);
-    });
-    const bucket = this.#tx.bucket(buckets.key.bytes);
-    for (const [, { main, sub }] of [...rows].sort(([a], [b]) => (a < b ? -1 : 1))) {
-      const stored = bucket?.get(encodeRowKey(main, sub, false));
-      if (stored !== undefined) yield KeyValue.decode(new Uint8Array(stored));
+  async *read(range: KeyRange, revision: bigint, { filter, keysOnly }: ReadOptions = {}): AsyncIterable<KeyValue> {
+    const rows = new KeySorter(keyRowFormat, this.#space.createFile, this.#space.limits);
+    try {
+      this.#scan(range, 0n, revision, (pair, { main, sub, tombstone }) => {
+        if (filter?.(pair.key) === false) return;
+        const { createRevision, modRevision, version, lease } = pair;
+        const key = asBuffer(pair.key).toString("latin1");
+        rows.addBlocking({ key, main, sub, createRevision, modRevision, version, lease, tombstone });
+      });
+      const bucket = this.#tx.bucket(buckets.key.bytes);
+      for (const row of runToCompletion(rows.sorted())) {
+        if (row.tombstone) continue;
+        if (keysOnly === true) yield withoutValue(row);
+        else {
+          const stored = bucket?.get(encodeRowKey(row.main, row.sub, false));
+          if (stored !== undefined) yield KeyValue.decode(new Uint8Array(stored));
+        }
+      }
+    } finally {
+      rows.close();
     }
   }
 
   async replay(range: KeyRange, after: bigint, until: bigint, visit: (change: Change) => void): Promise<void> {
-    this.#scan(range, after, until, (key, { main, tombstone }, stored) =>
+    this.#scan(range, after, until, ({ key }, { main, tombstone }, stored) =>
       visit({ key, revision: BigInt(main), kv: tombstone ? undefined : KeyValue.decode(stored) }),
     );
   }
@@ -48,15 +94,26 @@ export class FileHistory implements History {
     range: KeyRange,
     after: bigint,
     until: bigint,
-    visit: (key: Uint8Array, row: Row, stored: Uint8Array) => void,
+    visit: (pair: StoredPair, row: Row, stored: Uint8Array) => void,
   ): void {
     const [first, last] = [Number(after) + 1, Number(until)];
     scanBucket(this.#tx, buckets.key.bytes, (rowKey, stored) => {
       const row = decodeRowKey(rowKey);
       if (row.main < first || row.main > last) return row.main < first;
-      const { key } = decodeKeyValue(stored);
-      if (isInRange(range, key)) visit(key, row, stored);
+      const pair = decodeKeyValue(stored);
+      if (isInRange(range, pair.key)) visit(pair, row, stored);
       return true;
     });
   }
+}
+
+function withoutValue({ key, createRevision, modRevision, version, lease }: KeyRow): KeyValue {
+  return {
+    key: Buffer.from(key, "latin1"),
+    createRevision: BigInt(createRevision),
+    modRevision: BigInt(modRevision),
+    version: BigInt(version),
+    value: emptyBytes,
+    lease,
+  };
 }

@@ -4,11 +4,12 @@
  * cluster's keys, or to those of the newer backup that was read before it.
  */
 import { isClientError } from "../../client/client-error.ts";
+import { unlinkedFiles } from "../../offline/inspect/temporary-files.ts";
 import { planRestore } from "../../offline/restore/restore-plan.ts";
 import { reasons } from "../../wire/errors.ts";
 import { BackupDatabase, type BackupDatabaseOptions } from "./backup-database.ts";
 import { type Checkpoint, leadsTo, readCheckpoint } from "./checkpoint.ts";
-import { FileHistory } from "./file-history.ts";
+import { FileHistory, type SortSpace } from "./file-history.ts";
 import { type Archive, type History, type KeyRange, prefixRange } from "./history.ts";
 import { findForks, type Fork, listSpans, type Span, type Spans } from "./spans.ts";
 
@@ -35,6 +36,7 @@ export class RepositoryArchive implements Archive {
   ignored: string | undefined;
   readonly #options: RepositoryArchiveOptions;
   readonly #database: BackupDatabase;
+  readonly #space: SortSpace;
   #spans: Spans | undefined;
   #forks: ReadonlyMap<Span, Fork> = new Map();
   /** The last usable revision of each span that was examined; 0 if there is none. */
@@ -44,10 +46,13 @@ export class RepositoryArchive implements Archive {
   readonly #pieces: Piece[] = [];
   /** The oldest state that was read from a backup of the cluster's history. */
   #checkpoint: Checkpoint | undefined;
+  /** The checkpoints that are not closed yet. */
+  #checkpoints: Checkpoint[] = [];
 
   constructor(options: RepositoryArchiveOptions) {
     this.#options = options;
     this.#database = new BackupDatabase(options);
+    this.#space = { createFile: unlinkedFiles(options.platform.disk, `${options.path}.keys`) };
   }
 
   async historyUpTo(revision: bigint): Promise<History | undefined> {
@@ -90,7 +95,7 @@ export class RepositoryArchive implements Archive {
     if (plan.revision === undefined) throw new Error("the repository is encrypted; pass --identity-file");
     const revision = BigInt(plan.revision);
     const checkpoint = revision > cluster.newest ? undefined : await this.#readCluster(revision);
-    const history = new FileHistory(await this.#database.openPlan(plan), revision);
+    const history = new FileHistory(await this.#database.openPlan(plan), this.#space, revision);
     const name = plan.timeline === undefined ? plan.base.key : `timeline ${plan.timeline.id}`;
     this.#spans ??= await this.#listSpans();
     const fork = [...this.#forks].find(([span]) => span.name === name)?.[1];
@@ -100,11 +105,20 @@ export class RepositoryArchive implements Archive {
   }
 
   close(): void {
+    for (const { keys } of this.#checkpoints) keys.close();
     this.#database.close();
   }
 
+  /** The result is valid until the next call, or for as long as it is `#checkpoint`. */
+  async #readCheckpoint(history: History, range: KeyRange, revision: bigint, writtenBy?: bigint): Promise<Checkpoint> {
+    for (const each of this.#checkpoints) if (each !== this.#checkpoint) each.keys.close();
+    const checkpoint = await readCheckpoint(history, this.#space, range, revision, writtenBy);
+    this.#checkpoints = this.#checkpoint === undefined ? [checkpoint] : [this.#checkpoint, checkpoint];
+    return checkpoint;
+  }
+
   async #read({ span, target }: Piece, newest: number): Promise<History> {
-    return new FileHistory(await this.#database.openSpan(span, target), BigInt(newest));
+    return new FileHistory(await this.#database.openSpan(span, target), this.#space, BigInt(newest));
   }
 
   #limitOf(span: Span): number {
@@ -127,8 +141,12 @@ export class RepositoryArchive implements Archive {
     let isShared = false;
     if (piece !== "too new" && piece.oldest > 1 && piece.oldest <= span.to) {
       const joint = BigInt(piece.oldest);
-      const checkpoint = await readCheckpoint(await this.#read(piece, piece.newest), allKeys, joint);
-      const history = new FileHistory(await this.#database.openSpan(span, Math.max(span.from, piece.oldest)), joint);
+      const checkpoint = await this.#readCheckpoint(await this.#read(piece, piece.newest), allKeys, joint);
+      const history = new FileHistory(
+        await this.#database.openSpan(span, Math.max(span.from, piece.oldest)),
+        this.#space,
+        joint,
+      );
       isShared = history.oldest <= joint && (await leadsTo(history, checkpoint));
     }
     this.#limits.set(span, isShared && piece !== "too new" ? piece.oldest : 0);
@@ -145,7 +163,11 @@ export class RepositoryArchive implements Archive {
     const previous = this.#checkpoint !== undefined && this.#checkpoint.revision >= revision && this.#checkpoint;
     // The cluster is read first, because it may be compacted while the database is rebuilt.
     const checkpoint = isKnown ? undefined : previous || (await this.#readCluster(BigInt(revision), BigInt(target)));
-    const history = new FileHistory(await this.#database.openSpan(span, target), BigInt(Math.min(target, limit)));
+    const history = new FileHistory(
+      await this.#database.openSpan(span, target),
+      this.#space,
+      BigInt(Math.min(target, limit)),
+    );
     if (history.oldest > Math.min(revision, limit)) return "too new";
     if (checkpoint !== undefined && history.oldest <= checkpoint.revision && !(await leadsTo(history, checkpoint))) {
       if (repository.timeline === undefined) return this.#reject(span);
@@ -163,7 +185,7 @@ export class RepositoryArchive implements Archive {
     this.#pieces.push(piece);
     const isOldest = history.oldest < (this.#checkpoint?.revision ?? cluster.oldest);
     if (isOldest && this.#spans?.own.length !== 1)
-      this.#checkpoint = await readCheckpoint(history, allKeys, history.oldest);
+      this.#checkpoint = await this.#readCheckpoint(history, allKeys, history.oldest);
     return piece;
   }
 
@@ -188,10 +210,10 @@ export class RepositoryArchive implements Archive {
     const { cluster, range } = this.#options;
     const at = revision < cluster.oldest ? cluster.oldest : revision > cluster.newest ? cluster.newest : revision;
     try {
-      return await readCheckpoint(cluster, allKeys, at, writtenBy);
+      return await this.#readCheckpoint(cluster, allKeys, at, writtenBy);
     } catch (error) {
       if (!isClientError(error, reasons.permissionDenied.message)) throw error;
-      return readCheckpoint(cluster, range, at, writtenBy);
+      return this.#readCheckpoint(cluster, range, at, writtenBy);
     }
   }
 

@@ -19,8 +19,8 @@ export const hashKvCommand: Command = {
       throw new CommandFailure(ExitCode.Error, "mvcc: required revision is a future revision");
     }
     const wanted = Math.max(0, Number(revision));
-    const report = await readDatabase(args[0], terminal, (db) =>
-      inTransaction(db, (tx) => hashReport(hashKeyValues(tx, wanted), storageVersion(tx))),
+    const report = await readDatabase(args[0], terminal, (db, createFile) =>
+      inTransaction(db, (tx) => hashReport(hashKeyValues(tx, wanted, createFile), storageVersion(tx))),
     );
     print(report);
   },

@@ -9,7 +9,7 @@ import type { Disk } from "../../../platform/disk.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
 import type { BoltDb } from "../../../storage/bbolt/db.ts";
 import { restoreAdvice } from "../../../storage/bbolt/meta-pages.ts";
-import { type Decrypt, openSnapshotDatabase } from "../../shared/snapshot-database.ts";
+import { type Decrypt, openSnapshotDatabase, temporaryFilesFor } from "../../shared/snapshot-database.ts";
 import type { Terminal } from "../../shared/terminal.ts";
 import { ToolLogger } from "../../shared/tool-logger.ts";
 import { readLines } from "../backup/recipients.ts";
@@ -21,13 +21,13 @@ export interface SnapshotFile {
 
 /** @param identityFile - empty: none. @throws {Error} naming the file and the cause. */
 export function openSnapshotFile(path: string, terminal: Terminal, identityFile: string): Promise<SnapshotFile> {
-  return readSnapshot(path, terminal, identityFile, async (db) => {
+  return readSnapshot(path, terminal, identityFile, async (db, disk) => {
     const tx = db.begin(false);
     const close = (): void => {
       tx.rollback();
       db.close();
     };
-    return { history: new FileHistory(tx), close };
+    return { history: new FileHistory(tx, { createFile: temporaryFilesFor(disk, path) }), close };
   });
 }
 

@@ -1,11 +1,10 @@
 /** Measures a snapshot file, with a progress bar on a terminal. */
-import { dirname } from "node:path";
 import { NodeClock } from "../../../platform/node/clock.ts";
 import { slicerOf } from "../../../platform/slicer.ts";
 import { readSnapshotSpace } from "../../../tools/diagnosis/snapshot-space.ts";
 import type { MemberSpace } from "../../../tools/diagnosis/space.ts";
 import { ProgressBar } from "../../shared/progress-bar.ts";
-import { createUnlinkedFile } from "../../shared/snapshot-database.ts";
+import { temporaryFilesFor } from "../../shared/snapshot-database.ts";
 import type { Terminal } from "../../shared/terminal.ts";
 import { readSnapshot } from "../get/snapshot-file.ts";
 
@@ -26,7 +25,7 @@ export function measureSnapshotFile(
     const bar = new ProgressBar(terminal.error, 100);
     const space = await readSnapshotSpace(db, {
       limit,
-      createFile: () => createUnlinkedFile(disk, dirname(path), "sort the keys"),
+      createFile: temporaryFilesFor(disk, path),
       run: (steps) => slicerOf(new NodeClock()).run("usage report", steps),
       onProgress: (share) => bar.show(Math.floor(share * 100)),
     }).finally(() => bar.erase());

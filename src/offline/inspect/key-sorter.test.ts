@@ -1,11 +1,10 @@
-import { join } from "node:path";
 import fc from "fast-check";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, test } from "vitest";
 import { fullOr } from "../../../test/support/counts.ts";
-import { removeFolder, temporaryFolder } from "../../../test/support/process.ts";
+import { limitedFiles } from "../../../test/support/limited-files.ts";
 import { runToCompletion } from "../../base/steps.ts";
-import { createNodePlatform, createStderrLogger } from "../../platform/node/index.ts";
-import { type KeyTotal, KeyTotals } from "./key-totals.ts";
+import { KeySorter } from "./key-sorter.ts";
+import { type KeyTotal, keyTotalFormat } from "./key-totals.ts";
 
 /** Some keys are larger than a buffer, and some are not ASCII. */
 const keys = fc.nat(60).map((n) => String.fromCharCode(n * 4).repeat(n % 10 === 0 ? 20_000 + n * 1000 : 1 + (n % 7)));
@@ -14,20 +13,15 @@ const rows = fc.array(fc.record({ key: keys, bytes: fc.integer({ min: 1, max: 2e
   size: "max",
 });
 
-test("totals match a reference map for any table size and number of merge passes", () => {
-  const folder = temporaryFolder();
-  onTestFinished(() => removeFolder(folder));
-  const { disk } = createNodePlatform({ log: createStderrLogger("fatal") });
-  let files = 0;
+test("totals match a reference map for any table size, number of merge passes and free space", () => {
+  const files = limitedFiles();
   const property = fc.property(
     rows,
     fc.constantFrom(1, 2000, 1e9),
     fc.constantFrom(2, 5, 256),
-    (all, tableBytes, runsPerMerge) => {
-      const totals = new KeyTotals(() => disk.open(join(folder, `${files++}`), "createNew", 0o600), {
-        tableBytes,
-        runsPerMerge,
-      });
+    fc.oneof(fc.constantFrom(0, Infinity), fc.nat(2_000_000)),
+    (all, tableBytes, runsPerMerge, freeBytes) => {
+      const totals = new KeySorter(keyTotalFormat, files.create(freeBytes), { tableBytes, runsPerMerge });
       const expected = new Map<string, KeyTotal>();
       for (const { key, bytes, isTombstone } of all) {
         const before = expected.get(key) ?? { rows: 0, bytes: 0 };
@@ -37,15 +31,16 @@ test("totals match a reference map for any table size and number of merge passes
           rows: before.rows + 1,
           bytes: before.bytes + bytes,
         });
-        totals.add(key, bytes, isTombstone);
-        if (totals.isFull) runToCompletion(totals.spill());
+        totals.addBlocking({ key, liveBytes: isTombstone ? 0 : bytes, rows: 1, bytes });
       }
       const byBytes = (a: KeyTotal, b: KeyTotal) =>
         Buffer.compare(Buffer.from(a.key, "latin1"), Buffer.from(b.key, "latin1"));
-      expect([...runToCompletion(totals.sorted())]).toEqual([...expected.values()].sort(byBytes));
+      for (let round = 0; round < 2; round++)
+        expect([...runToCompletion(totals.sorted())]).toEqual([...expected.values()].sort(byBytes));
       totals.close();
     },
   );
-  fc.assert(property, { numRuns: fullOr(60, 25) });
-  expect(files).toBeGreaterThan(0);
+  fc.assert(property, { numRuns: fullOr(100, 40) });
+  expect(files.counts.writes).toBeGreaterThan(0);
+  expect(files.counts.failures).toBeGreaterThan(0);
 });

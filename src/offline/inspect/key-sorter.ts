@@ -1,0 +1,199 @@
+/**
+ * Keeps one record for each key and returns them in key order, in fixed memory: an external merge sort. When a table of limited
+ * size is full, it is written to a temporary file as a sorted run. A record of a run is:
+ *
+ *     key length u32, little endian | the fields, as the format writes them | key
+ */
+import { runToCompletion, type Steps } from "../../base/steps.ts";
+import { DiskError, type DiskFile } from "../../platform/disk.ts";
+import type { TemporaryFiles } from "./temporary-files.ts";
+
+export interface Keyed {
+  /** Latin-1, so that strings compare as bytes do. */
+  readonly key: string;
+}
+
+export interface RecordFormat<Item extends Keyed> {
+  /** The size of the fields other than the key. */
+  readonly bytes: number;
+  write(item: Item, buffer: Buffer, at: number): void;
+  read(key: string, buffer: Buffer, at: number): Item;
+  /** The record that replaces two of the same key. Default: the newer one. */
+  combine?(older: Item, newer: Item): Item;
+}
+
+export interface SortLimits {
+  /** The memory of the table, estimated as {@link entryBytes} plus the length for each key. */
+  readonly tableBytes: number;
+  /** Runs that are merged together, at least 2. More runs are first merged in groups. */
+  readonly runsPerMerge: number;
+}
+
+/** About 30,000 keys of Kubernetes in a run, and 7 million in one merge. */
+const defaultLimits: SortLimits = { tableBytes: 6 << 20, runsPerMerge: 256 };
+const entryBytes = 140;
+const lengthBytes = 4;
+const bufferBytes = 32 << 10;
+const recordsPerStep = 1_000;
+
+interface Run {
+  readonly start: number;
+  readonly end: number;
+}
+
+export type Sorted<Item> = Generator<Item, undefined, undefined>;
+
+export class KeySorter<Item extends Keyed> {
+  readonly #format: RecordFormat<Item>;
+  readonly #createFile: TemporaryFiles;
+  readonly #limits: SortLimits;
+  readonly #table = new Map<string, Item>();
+  #tableBytes = 0;
+  #file: DiskFile | undefined;
+  #fileBytes = 0;
+  /** Oldest first. */
+  #runs: Run[] = [];
+  #hasFileFailed = false;
+
+  /** @param createFile - called at most once. */
+  constructor(format: RecordFormat<Item>, createFile: TemporaryFiles, limits = defaultLimits) {
+    this.#format = format;
+    this.#createFile = createFile;
+    this.#limits = limits;
+  }
+
+  /** Whether {@link spill} must be called before more records are added. */
+  get isFull(): boolean {
+    return this.#tableBytes >= this.#limits.tableBytes && !this.#hasFileFailed;
+  }
+
+  /** Takes records from oldest to newest. @returns whether the key is new to the table. */
+  add(item: Item): boolean {
+    const older = this.#table.get(item.key);
+    this.#table.set(item.key, older === undefined ? item : this.#combine(older, item));
+    if (older === undefined) this.#tableBytes += entryBytes + item.key.length;
+    return older === undefined;
+  }
+
+  /** {@link add} and {@link spill}, for a caller that may block. */
+  addBlocking(item: Item): void {
+    this.add(item);
+    if (this.isFull) runToCompletion(this.spill());
+  }
+
+  /** If the file cannot be created or written, as in a read-only container, these and all later records stay in memory. */
+  *spill(): Steps<void> {
+    const run = yield* this.#write(this.#readTable());
+    if (run === undefined) return;
+    this.#runs.push(run);
+    this.#table.clear();
+    this.#tableBytes = 0;
+  }
+
+  /** Ends the input, and may be repeated. @returns one record for each key, in key order. */
+  *sorted(): Steps<Sorted<Item>> {
+    const { runsPerMerge } = this.#limits;
+    while (this.#runs.length > runsPerMerge && !this.#hasFileFailed) {
+      const merged: Run[] = [];
+      for (let at = 0; at < this.#runs.length; at += runsPerMerge) {
+        const group = this.#runs.slice(at, at + runsPerMerge);
+        const run = yield* this.#write(this.#merge(group));
+        merged.push(...(run === undefined ? group : [run]));
+      }
+      this.#runs = merged;
+    }
+    return this.#runs.length === 0 ? this.#readTable() : this.#mergeTwo(this.#merge(this.#runs), this.#readTable());
+  }
+
+  close(): void {
+    this.#file?.close();
+    this.#file = undefined;
+  }
+
+  #combine(older: Item, newer: Item): Item {
+    return this.#format.combine?.(older, newer) ?? newer;
+  }
+
+  *#readTable(): Sorted<Item> {
+    for (const key of [...this.#table.keys()].sort()) yield this.#table.get(key)!;
+  }
+
+  #merge(runs: readonly Run[]): Sorted<Item> {
+    if (runs.length === 1) return this.#readRun(this.#file!, runs[0]);
+    const middle = runs.length >>> 1;
+    return this.#mergeTwo(this.#merge(runs.slice(0, middle)), this.#merge(runs.slice(middle)));
+  }
+
+  *#mergeTwo(older: Sorted<Item>, newer: Sorted<Item>): Sorted<Item> {
+    let [a, b] = [older.next().value, newer.next().value];
+    while (a !== undefined || b !== undefined) {
+      if (a !== undefined && (b === undefined || a.key < b.key)) {
+        yield a;
+        a = older.next().value;
+      } else if (b !== undefined) {
+        if (a?.key === b.key) {
+          b = this.#combine(a, b);
+          a = older.next().value;
+        }
+        yield b;
+        b = newer.next().value;
+      }
+    }
+  }
+
+  /** @returns undefined if the file has failed. */
+  *#write(items: Sorted<Item>): Steps<Run | undefined> {
+    const headerBytes = lengthBytes + this.#format.bytes;
+    const start = this.#fileBytes;
+    let buffer = Buffer.allocUnsafe(bufferBytes);
+    let used = 0;
+    let records = 0;
+    for (const item of items) {
+      const size = headerBytes + item.key.length;
+      if (used + size > buffer.length) {
+        if (!this.#append(buffer.subarray(0, used))) return undefined;
+        used = 0;
+        if (size > buffer.length) buffer = Buffer.allocUnsafe(size);
+      }
+      buffer.writeUInt32LE(item.key.length, used);
+      this.#format.write(item, buffer, used + lengthBytes);
+      buffer.write(item.key, used + headerBytes, "latin1");
+      used += size;
+      if (++records % recordsPerStep === 0) yield;
+    }
+    return this.#append(buffer.subarray(0, used)) ? { start, end: this.#fileBytes } : undefined;
+  }
+
+  #append(bytes: Uint8Array): boolean {
+    try {
+      (this.#file ??= this.#createFile()).writeSync(bytes, this.#fileBytes);
+      this.#fileBytes += bytes.length;
+      return true;
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+      this.#hasFileFailed = true;
+      return false;
+    }
+  }
+
+  *#readRun(file: DiskFile, { start, end }: Run): Sorted<Item> {
+    const headerBytes = lengthBytes + this.#format.bytes;
+    let buffer = Buffer.allocUnsafe(bufferBytes);
+    for (let position = start; position < end;) {
+      const length = Math.min(buffer.length, end - position);
+      if (file.readSync(buffer.subarray(0, length), position) < length)
+        throw new Error(`read ${file.path}: unexpected EOF`);
+      let at = 0;
+      while (at + headerBytes <= length) {
+        const next = at + headerBytes + buffer.readUInt32LE(at);
+        if (next > length) break;
+        yield this.#format.read(buffer.toString("latin1", at + headerBytes, next), buffer, at + lengthBytes);
+        at = next;
+      }
+      position += at;
+      // A record that is larger than the buffer gets a buffer of its own.
+      if (at === 0) buffer = Buffer.allocUnsafe(headerBytes + buffer.readUInt32LE(0));
+      else if (buffer.length > bufferBytes) buffer = Buffer.allocUnsafe(bufferBytes);
+    }
+  }
+}
