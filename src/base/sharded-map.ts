@@ -1,6 +1,7 @@
 /**
  * A map for millions of entries. A `Map` rehashes all its entries at once when it grows or shrinks, which blocks the event
- * loop for a time proportional to its size. Here the first entries share one `Map`, and the rest are spread over shards.
+ * loop for a time proportional to its size. It also throws at 2^24 entries, or at half as many if entries are deleted too. Here the
+ * first entries share one `Map`, and the rest are spread over shards.
  *
  * Iteration is unordered. It tolerates changes, but may miss entries added meanwhile.
  */
@@ -9,7 +10,7 @@ const shardBits = 9;
 /** Keys usually share a prefix. */
 const hashedSuffixLength = 64;
 
-export class ShardedMap<Key extends bigint | string, Value extends object> {
+export class ShardedMap<Key extends bigint | number | string, Value extends object | number> {
   readonly #first = new Map<Key, Value>();
   #shards: Map<number, Map<Key, Value>> | undefined;
   #size = 0;
@@ -55,9 +56,11 @@ export class ShardedMap<Key extends bigint | string, Value extends object> {
 }
 
 /** Pseudo-random even for consecutive keys: shards that filled evenly would all rehash in the same iteration. */
-function shardOf(key: bigint | string): number {
+function shardOf(key: bigint | number | string): number {
   let hash = 0;
-  if (typeof key === "bigint") {
+  if (typeof key === "number") {
+    hash = key | 0;
+  } else if (typeof key === "bigint") {
     hash = Number(BigInt.asIntN(32, key ^ (key >> 32n)));
   } else {
     for (let at = Math.max(0, key.length - hashedSuffixLength); at < key.length; at++) {

@@ -12,6 +12,7 @@
  * See etcd-io/bbolt internal/freelist.
  */
 import { assert } from "../../base/assert.ts";
+import { ShardedMap } from "../../base/sharded-map.ts";
 import { FreePages } from "./free-pages.ts";
 
 interface Pending {
@@ -21,7 +22,11 @@ interface Pending {
   readonly writtenBy: number[];
 }
 
+/** The pages of a closed reader that one call examines: about half a millisecond. */
+const pagesPerStepDefault = 16_384;
+
 export class Freelist {
+  readonly #pagesPerStep: number;
   /** The pages that may be allocated. */
   readonly #free = new FreePages();
   /** One bit per page: free or pending. */
@@ -34,10 +39,18 @@ export class Freelist {
   #pending: Pending[] = [];
   /** The other pending pages, by the transaction of a reader that can see them. They are examined again only after it has closed. */
   readonly #heldByReader = new Map<number, Pending[]>();
+  /** Pending pages whose reader has closed, and which another reader may see. */
+  #unexamined: Pending[] = [];
+  /** Pages that count as free, but are not in {@link #free} yet. A slow backup leaves too many to add in one step. */
+  readonly #unlisted: number[][] = [];
   /** Transactions of the open readers; a small, unsorted multiset. */
   readonly #readers: number[] = [];
   /** The transaction that wrote a page, for pages written while a reader was open. */
-  readonly #writtenBy = new Map<number, number>();
+  #writtenBy = new ShardedMap<number, number>();
+
+  constructor(pagesPerStep = pagesPerStepDefault) {
+    this.#pagesPerStep = pagesPerStep;
+  }
 
   /** Pages that can be allocated now. */
   get freeCount(): number {
@@ -75,24 +88,29 @@ export class Freelist {
     assert(index >= 0, "freelist: this reader is not open");
     this.#readers[index] = this.#readers[this.#readers.length - 1];
     this.#readers.pop();
-    if (this.#readers.length === 0) this.#writtenBy.clear();
+    if (this.#readers.length === 0 && this.#writtenBy.size > 0) this.#writtenBy = new ShardedMap();
   }
 
-  /** Makes pending pages that no reader can see allocatable. Call only between write transactions. */
+  /**
+   * Makes pending pages that no reader can see allocatable. Call only between write transactions. While a reader from before
+   * they were freed is open, the pages of a closed reader take several calls.
+   */
   releasePending(): void {
     for (const [reader, entries] of this.#heldByReader) {
       if (this.#readers.includes(reader)) continue;
       this.#heldByReader.delete(reader);
-      for (const entry of entries) this.#releaseUnseen(entry);
+      for (const entry of entries) this.#unexamined.push(entry);
     }
     for (const entry of this.#pending) this.#releaseUnseen(entry);
     this.#pending = [];
+    if (this.#unexamined.length > 0) this.#examine();
+    this.#listSome();
   }
 
   /** Lowest run of `count` free pages, or 0 when there is none before page `end`. */
   allocate(count: number, txid: number, end = Infinity): number {
-    const start = this.#lowestRun(count);
-    if (start === 0 || start + count > end) return 0;
+    const start = this.#lowestRun(count, end);
+    if (start === 0) return 0;
     assert(start > 1, "freelist: a meta page must not be allocated");
     for (let id = start; id < start + count; id++) {
       assert(this.#free.has(id), "freelist: a page in use must not be allocated");
@@ -106,8 +124,7 @@ export class Freelist {
 
   /** Whether `allocate` would find a run. */
   hasRun(count: number, end: number): boolean {
-    const start = this.#lowestRun(count);
-    return start !== 0 && start + count <= end;
+    return this.#lowestRun(count, end) !== 0;
   }
 
   /** Records the transaction that wrote a run (allocated here or beyond the old high water mark). */
@@ -164,6 +181,7 @@ export class Freelist {
 
   /** End of the pages that are in use or that a reader may still see. All later pages are free. */
   get usedEnd(): number {
+    while (this.#listSome());
     return this.#free.runStart(this.#limit);
   }
 
@@ -240,9 +258,44 @@ export class Freelist {
     }
   }
 
-  #lowestRun(count: number): number {
+  #examine(): void {
+    const oldestReader = this.#readers.reduce((oldest, reader) => Math.min(oldest, reader), Infinity);
+    let budget = this.#pagesPerStep;
+    this.#unexamined = this.#unexamined.filter(({ txid, ids, writtenBy }) => {
+      if (txid <= oldestReader) {
+        this.#unlisted.push(ids);
+        this.#freeCount += ids.length;
+        this.#pendingCount -= ids.length;
+        return false;
+      }
+      if (budget === 0) return true;
+      const from = Math.max(0, ids.length - budget);
+      budget -= ids.length - from;
+      this.#releaseUnseen({ txid, ids: ids.splice(from), writtenBy: writtenBy.splice(from) });
+      return from > 0;
+    });
+  }
+
+  /** @returns false if no page was unlisted. */
+  #listSome(): boolean {
+    const unlisted = this.#unlisted;
+    if (unlisted.length === 0) return false;
+    for (let count = 0; count < this.#pagesPerStep && unlisted.length > 0; count++) {
+      const ids = unlisted[unlisted.length - 1];
+      this.#free.add(ids.pop()!);
+      if (ids.length === 0) unlisted.pop();
+    }
+    return true;
+  }
+
+  /** 0 if no run ends at or before `end`. */
+  #lowestRun(count: number, end: number): number {
     assert(count > 0, "freelist: an empty run");
-    return this.#free.lowestRun(count) ?? 0;
+    for (;;) {
+      const start = this.#free.lowestRun(count);
+      if (start !== undefined && start + count <= end) return start;
+      if (!this.#listSome()) return 0;
+    }
   }
 }
 
