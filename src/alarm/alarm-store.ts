@@ -8,6 +8,7 @@
  */
 import { emptyBytes } from "../base/bytes.ts";
 import { CorruptionError } from "../base/corruption.ts";
+import { ShardedMap } from "../base/sharded-map.ts";
 import type { Backend } from "../storage/backend/backend.ts";
 import { buckets } from "../storage/backend/bucket.ts";
 
@@ -23,7 +24,7 @@ export interface AlarmMember {
 export class AlarmStore {
   readonly #backend: Backend;
   /** Keyed by alarm type, then by member ID. */
-  readonly #raised = new Map<number, Map<bigint, AlarmMember>>();
+  #raised = new ShardedMap<number, ShardedMap<bigint, AlarmMember>>();
 
   private constructor(backend: Backend) {
     this.#backend = backend;
@@ -38,7 +39,7 @@ export class AlarmStore {
 
   /** Reloads the alarms after a snapshot has replaced the database. @throws {CorruptionError} like {@link open}. */
   reload(): void {
-    this.#raised.clear();
+    this.#raised = new ShardedMap();
     this.#backend.range(buckets.alarm, emptyBytes, undefined, 0, (key) => {
       this.#add(decodeAlarmMember(key));
       return true;
@@ -58,8 +59,8 @@ export class AlarmStore {
   /** Alarms of one type, or all with {@link AlarmType.None}; ascending by type, then member. */
   list(alarm: number = AlarmType.None): AlarmMember[] {
     const found: AlarmMember[] = [];
-    for (const [type, members] of this.#raised) {
-      if (alarm === AlarmType.None || alarm === type) found.push(...members.values());
+    for (const members of alarm === AlarmType.None ? this.#raised.values() : [this.#raised.get(alarm)]) {
+      for (const member of members?.values() ?? []) found.push(member);
     }
     return found.sort((a, b) => a.alarm - b.alarm || (a.memberId < b.memberId ? -1 : 1));
   }
@@ -87,7 +88,8 @@ export class AlarmStore {
 
   #add(member: AlarmMember): void {
     const members = this.#raised.get(member.alarm);
-    if (members === undefined) this.#raised.set(member.alarm, new Map([[member.memberId, member]]));
+    if (members === undefined)
+      this.#raised.set(member.alarm, new ShardedMap<bigint, AlarmMember>().set(member.memberId, member));
     else members.set(member.memberId, member);
   }
 }

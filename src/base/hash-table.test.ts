@@ -1,5 +1,5 @@
 import fc from "fast-check";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { HashTable } from "./hash-table.ts";
 
 /** A set of 32-bit keys with a custom hash function. */
@@ -73,4 +73,15 @@ test.each([false, true])("a table grows through many segments, and shrinks (bulk
   for (let key = 0; key < 60_000; key++) if (numbers.find(key) !== (key % 2 === 0 ? -1 : key)) wrong++;
   expect(wrong).toBe(0);
   expect(numbers.table.allocatedBytes).toBeLessThan(60_000 * 10);
+});
+
+test("probes stay short in a segment of a table with a billion keys", () => {
+  // Such a segment's entries share the upper 18 bits of their hashes.
+  const numbers = new Numbers((key) => key);
+  const keys = Array.from({ length: 4000 }, (_, at) => (at * 10_007) % 2 ** 14);
+  for (const key of keys) numbers.add(key);
+  for (const key of keys) numbers.add(key + 2 ** 14);
+  const rehashes = vi.spyOn(numbers, "slotHash");
+  for (const key of keys.slice(0, 100)) numbers.remove(key);
+  expect(rehashes.mock.calls.length).toBeLessThan(100 * 50);
 });

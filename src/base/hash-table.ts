@@ -161,9 +161,9 @@ export class HashTable {
   }
 }
 
-/** Where probing for a hash begins: its lower half, scaled. */
+/** Where probing for a hash begins: its lower half, scaled. Bits 12 to 15 count least, because a deep segment's entries share them. */
 function homeOf(hash: number, size: number): number {
-  return ((hash & 0xffff) * size) >>> 16;
+  return ((((hash & 0xfff) << 4) | ((hash >>> 12) & 0xf)) * size) >>> 16;
 }
 
 /** Mixes all bits of the hash, because the bits that select the segment and home position do not distinguish neighbours. */

@@ -5,6 +5,8 @@
  * more items gets an array, in which detaching one takes constant time.
  */
 import { PagedNumbers } from "../base/paged-numbers.ts";
+import { ShardedMap } from "../base/sharded-map.ts";
+import { Uint32List } from "../base/uint32-list.ts";
 
 const listLengthMax = 64;
 /** The slot number that means "no lease". */
@@ -18,7 +20,7 @@ export class Attachments {
   /** The list head of each lease slot. */
   readonly #heads = new PagedNumbers(Uint32Array);
   readonly #counts = new PagedNumbers(Uint32Array);
-  readonly #arrays = new Map<number, number[]>();
+  readonly #arrays = new ShardedMap<number, Uint32List>();
 
   ownerOf(item: number): number {
     return this.#owners.get(item);
@@ -28,14 +30,14 @@ export class Attachments {
     return this.#counts.get(slot);
   }
 
-  /** Unordered. The result may be live: detaching then moves its last item into the gap. */
-  itemsOf(slot: number): readonly number[] {
-    return this.#arrays.get(slot) ?? this.#walkList(slot);
+  /** Unordered, and valid until the lease's items change. */
+  itemsOf(slot: number): Uint32Array {
+    return this.#arrays.get(slot)?.view ?? this.#walkList(slot);
   }
 
-  /** Whether {@link itemsOf} returns a live array instead of a copy. */
-  hasArray(slot: number): boolean {
-    return this.#arrays.has(slot);
+  /** The live array of a lease that has one. Detaching an item moves the last one into the gap. */
+  arrayOf(slot: number): Uint32List | undefined {
+    return this.#arrays.get(slot);
   }
 
   /** Detaches the item from its lease, if any, and attaches it to `slot`. @returns false if `slot` is {@link noLease}. */
@@ -44,7 +46,7 @@ export class Attachments {
     if (slot === noLease) return false;
     const count = this.#counts.get(slot);
     const items = this.#arrays.get(slot) ?? (count < listLengthMax ? undefined : this.#toArray(slot));
-    this.#links.set(item, items === undefined ? this.#heads.get(slot) : items.push(item) - 1);
+    this.#links.set(item, items === undefined ? this.#heads.get(slot) : items.push(item));
     this.#heads.set(slot, item);
     this.#counts.set(slot, count + 1);
     this.#owners.set(item, slot);
@@ -62,7 +64,7 @@ export class Attachments {
     const last = items.pop()!;
     if (items.length === 0) this.#arrays.delete(slot);
     if (last === item) return;
-    items[link] = last;
+    items.set(link, last);
     this.#links.set(last, link);
   }
 
@@ -73,16 +75,15 @@ export class Attachments {
     this.#links.set(previous, next);
   }
 
-  #walkList(slot: number): number[] {
-    const items: number[] = [];
-    const count = this.#counts.get(slot);
-    for (let item = this.#heads.get(slot); items.length < count; item = this.#links.get(item)) items.push(item);
+  #walkList(slot: number): Uint32Array {
+    const items = new Uint32Array(this.#counts.get(slot));
+    for (let at = 0, item = this.#heads.get(slot); at < items.length; item = this.#links.get(item)) items[at++] = item;
     return items;
   }
 
-  #toArray(slot: number): number[] {
-    const items = this.#walkList(slot);
-    for (const [position, item] of items.entries()) this.#links.set(item, position);
+  #toArray(slot: number): Uint32List {
+    const items = new Uint32List();
+    for (const item of this.#walkList(slot)) this.#links.set(item, items.push(item));
     this.#arrays.set(slot, items);
     return items;
   }

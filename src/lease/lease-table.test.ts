@@ -24,7 +24,7 @@ test("a lease that reuses a slot inherits no keys", () => {
   table.attach(1n, 9);
   table.remove(slot);
   expect(table.set(rowOf(2n), 0)).toBe(slot);
-  expect([table.attachments.itemsOf(slot), table.attachments.ownerOf(9)]).toEqual([[], noLease]);
+  expect([[...table.attachments.itemsOf(slot)], table.attachments.ownerOf(9)]).toEqual([[], noLease]);
 });
 
 test("attachments match a reference model, for leases with few items and with many", () => {
@@ -41,7 +41,7 @@ test("attachments match a reference model, for leases with few items and with ma
       expect([...model.keys()].map((item) => attachments.ownerOf(item))).toEqual([...model.values()]);
       for (const each of [1, 2, 3]) {
         const items = ascending([...model.keys()].filter((item) => model.get(item) === each));
-        expect([ascending(attachments.itemsOf(each)), attachments.countOf(each)]).toEqual([items, items.length]);
+        expect([ascending([...attachments.itemsOf(each)]), attachments.countOf(each)]).toEqual([items, items.length]);
       }
     }
   });

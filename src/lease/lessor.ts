@@ -60,8 +60,8 @@ export interface LeaseCheckpoint {
 /** The store operations that the lessor uses. Mirrors LeasedKeys in src/mvcc/lease-book.ts. */
 interface AttachedKeys {
   keyOf(item: number): Uint8Array;
-  listKeys(leaseId: bigint, items: readonly number[]): Steps<Uint8Array[]>;
-  deleteKeys(items: readonly number[]): Steps<void>;
+  listKeys(leaseId: bigint, items: Uint32Array): Steps<Uint8Array[]>;
+  deleteKeys(items: Uint32Array): Steps<void>;
 }
 
 /** The leases of a database that is not in use yet. Keys are attached with the same method as on a lessor. */
@@ -264,10 +264,10 @@ export class Lessor {
     const { attachments } = this.#leases;
     const slot = this.#leases.find(id);
     if (keys === undefined || slot === noLease) return;
-    const items = attachments.itemsOf(slot);
+    const items = attachments.arrayOf(slot);
     // The items in a copy may be detached, and then freed, before the iteration reaches them.
-    if (!attachments.hasArray(slot)) return yield* items.map((item) => keys.keyOf(item));
-    for (let at = items.length - 1; at >= 0; at = Math.min(at, items.length) - 1) yield keys.keyOf(items[at]);
+    if (items === undefined) return yield* Array.from(attachments.itemsOf(slot), (item) => keys.keyOf(item));
+    for (let at = items.length - 1; at >= 0; at = Math.min(at, items.length) - 1) yield keys.keyOf(items.get(at));
   }
 
   /** The IDs of all leases, earliest expiry first. */

@@ -22,9 +22,9 @@ export interface LeasedKeys {
   /** The key of an attached item: a view of immutable bytes. */
   keyOf(item: number): Uint8Array;
   /** The keys of a lease at the current revision, sorted, as views. Reads `items` in its first step. */
-  listKeys(leaseId: bigint, items: readonly number[]): Steps<Uint8Array[]>;
+  listKeys(leaseId: bigint, items: Uint32Array): Steps<Uint8Array[]>;
   /** Deletes the keys in key order in one revision, which the last step publishes. */
-  deleteKeys(items: readonly number[]): Steps<void>;
+  deleteKeys(items: Uint32Array): Steps<void>;
 }
 
 /** For a store without leases. A put with a lease is rejected. */

@@ -15,7 +15,7 @@ export function leasedKeys(core: Core, write: WriteTxn): LeasedKeys {
       // An open write transaction has already attached and detached keys, which readers must not see yet.
       const candidates = new Uint32Array(items.length + write.detached.length);
       candidates.set(items);
-      candidates.set(write.detached, items.length);
+      candidates.set(write.detached.view, items.length);
       return yield* view.isolate(keysOfLease(view, leaseId, candidates, write.detached.length > 0));
     },
 

@@ -13,6 +13,12 @@ const prefixesBytesMax = 32 << 20;
 const prefixBytesMin = 16;
 const comparedInLoopMax = 32;
 
+/** The bytes to keep of each value. The offsets of all prefixes must fit into 32 bits. */
+export function prefixShare(values: number): number {
+  const shareOf = (bytes: number): number => Math.floor(bytes / Math.max(values, 1));
+  return Math.min(Math.max(prefixBytesMin, shareOf(prefixesBytesMax)), shareOf(2 ** 32 - 1));
+}
+
 /** The first bytes of the values, by position in the selection. */
 class Prefixes {
   /** Whether any value may be longer than its prefix. */
@@ -22,7 +28,7 @@ class Prefixes {
   readonly #starts: Uint32Array;
 
   constructor({ length, bytes }: Selection) {
-    this.#share = Math.max(prefixBytesMin, Math.floor(prefixesBytesMax / Math.max(length, 1)));
+    this.#share = prefixShare(length);
     this.#bytes = asBuffer(new Uint8Array(Math.min(bytes, this.#share * length)));
     this.#starts = new Uint32Array(length + 1);
   }

@@ -9,6 +9,7 @@ import type { Steps } from "../base/steps.ts";
 import { assert, isVerified } from "../base/assert.ts";
 import { compareBytes } from "../base/bytes.ts";
 import { withItem } from "../base/short-list.ts";
+import { Uint32List } from "../base/uint32-list.ts";
 import type { Change } from "./change.ts";
 import type { Core } from "./core.ts";
 import type { KeyRange } from "./index/key-ranges.ts";
@@ -17,7 +18,7 @@ import { sizeOfRow } from "./stored-pair.ts";
 export class WriteTxn {
   readonly #core: Core;
   /** Slots that the open transaction has detached from a lease. */
-  detached: number[] = [];
+  readonly detached = new Uint32List();
   #isOpen = false;
   #begin = 0;
   #changeCount = 0;
@@ -116,7 +117,7 @@ export class WriteTxn {
     this.#isOpen = false;
     const { counters } = this.#core;
     if (this.#operations > 1) counters.txns++;
-    if (this.detached.length > 0) this.detached = [];
+    this.detached.clear();
     if (this.#changeCount === 0) return this.#begin;
     const main = this.#begin + 1;
     assert(this.#core.currentRevision === this.#begin, "there is one writer at a time");
@@ -168,7 +169,7 @@ export class WriteTxn {
 
   #detach(leaseId: bigint, slot: number): void {
     this.#core.leases.detach(leaseId, slot);
-    this.detached = withItem(this.detached, slot);
+    this.detached.push(slot);
   }
 
   #add(change: Change): void {

@@ -4,30 +4,32 @@
  *
  *     address   u32   where the key's bytes are (key-slabs.ts)
  *     main      f64   newest revision of the key
- *     words     2 u32 its sub, with the tombstone and leased bits, and the size of its row (`sizeOfRow` in stored-pair.ts)
+ *     words     2 u32 its sub with the tombstone bit; twice the size of its row (`sizeOfRow` in stored-pair.ts), with the leased bit
  *     age       u32   main - create_revision of the current generation, or `wide`
  *     version   u32   puts in the current generation, or `wide`; 0 when the key is deleted
  *     history   u32   older revisions (revision-pool.ts)
  *     chunk     u32   which chunk of the key order holds the slot (sorted-slots.ts)
  *
- * `wide` marks a value that does not fit in four bytes and is stored in a map instead, which is very rare.
+ * `wide` marks a value that does not fit in four bytes and is stored in a sparse column instead, which is very rare.
  */
+import { PagedNumbers } from "../../base/paged-numbers.ts";
+import { Uint32List } from "../../base/uint32-list.ts";
 import { unusedAddress } from "./key-slabs.ts";
 
 const pageShift = 14;
 const pageSlots = 1 << pageShift;
 const pageMask = pageSlots - 1;
 
-/** Set in `sub` when the newest row has a lease; only then can the key be attached to one. */
-export const leasedBit = 0x4000_0000;
-export const subMask = 0x3fff_ffff;
+/** Set in the size word when the newest row has a lease; only then can the key be attached to one. */
+export const leasedBit = 1;
+export const subMask = 0x7fff_ffff;
 
 const wide = 0xffff_ffff;
 
 interface Page {
   readonly address: Uint32Array;
   readonly main: Float64Array;
-  /** Two for each slot: sub, size. */
+  /** Two for each slot: sub, size word. */
   readonly words: Uint32Array;
   readonly age: Uint32Array;
   readonly version: Uint32Array;
@@ -37,10 +39,10 @@ interface Page {
 
 export class Columns {
   readonly pages: Page[] = [];
-  readonly #free: number[] = [];
+  readonly #free = new Uint32List();
   /** Create revisions and versions of the slots whose column holds `wide`. */
-  readonly #wideCreates = new Map<number, number>();
-  readonly #wideVersions = new Map<number, number>();
+  readonly #wideCreates = new PagedNumbers(Float64Array);
+  readonly #wideVersions = new PagedNumbers(Float64Array);
   /** Number of slots ever allocated; every slot number is below it. */
   slotCount = 0;
 
@@ -76,7 +78,7 @@ export class Columns {
   create(slot: number): number {
     const page = this.page(slot);
     const age = page.age[slot & pageMask];
-    return age === wide ? this.#wideCreates.get(slot)! : page.main[slot & pageMask] - age;
+    return age === wide ? this.#wideCreates.get(slot) : page.main[slot & pageMask] - age;
   }
 
   /** Call after every change of `main` of a live key. A corrupt row may contain any value. */
@@ -86,13 +88,12 @@ export class Columns {
     const value = main[at] - create;
     const isWide = value < 0 || value >= wide;
     if (isWide) this.#wideCreates.set(slot, create);
-    else if (age[at] === wide) this.#wideCreates.delete(slot);
     age[at] = isWide ? wide : value;
   }
 
   version(slot: number): number {
     const version = this.page(slot).version[slot & pageMask];
-    return version === wide ? this.#wideVersions.get(slot)! : version;
+    return version === wide ? this.#wideVersions.get(slot) : version;
   }
 
   setVersion(slot: number, value: number): void {
@@ -100,7 +101,6 @@ export class Columns {
     const at = slot & pageMask;
     const isWide = value >= wide;
     if (isWide) this.#wideVersions.set(slot, value);
-    else if (version[at] === wide) this.#wideVersions.delete(slot);
     version[at] = isWide ? wide : value;
   }
 
@@ -111,6 +111,15 @@ export class Columns {
   isUsed(slot: number): boolean {
     return this.address(slot) !== unusedAddress;
   }
+}
+
+export function sizeWord(bytes: number, isLeased: boolean): number {
+  return 2 * bytes + (isLeased ? leasedBit : 0);
+}
+
+/** Size of the newest row. */
+export function newestBytes({ words }: Page, at: number): number {
+  return words[2 * at + 1] >>> 1;
 }
 
 function newPage(): Page {

@@ -23,7 +23,7 @@ import { CorruptionError } from "../../base/corruption.ts";
 import { PagedNumbers } from "../../base/paged-numbers.ts";
 import type { Steps } from "../../base/steps.ts";
 import type { Usage, UsageObserver } from "../usage/usage.ts";
-import { Columns, leasedBit, subMask } from "./columns.ts";
+import { Columns, leasedBit, newestBytes, sizeWord, subMask } from "./columns.ts";
 import { HashTable } from "../../base/hash-table.ts";
 import { hashKey, type HashSeed } from "../../base/key-hash.ts";
 import { KeySlabs } from "./key-slabs.ts";
@@ -138,7 +138,7 @@ export class KeyIndex {
     const history = page.history[at];
     const older = this.#pool.count(history);
     const olderBytes = this.#pool.bytesOfOldest(history, older);
-    const newest = page.words[2 * at + 1];
+    const newest = newestBytes(page, at);
     return page.version[at] === 0
       ? { keys: 0, liveBytes: 0, historyRows: older + 1, historyBytes: olderBytes + newest }
       : { keys: 1, liveBytes: newest, historyRows: older, historyBytes: olderBytes };
@@ -146,14 +146,14 @@ export class KeyIndex {
 
   /** Size of the key's current row; 0 if the key is deleted. */
   liveBytes(slot: number): number {
-    return this.#columns.isLive(slot) ? this.#columns.page(slot).words[2 * this.#columns.at(slot) + 1] : 0;
+    return this.#columns.isLive(slot) ? newestBytes(this.#columns.page(slot), this.#columns.at(slot)) : 0;
   }
 
   /** Size of the key's row at revision `main`, where it must exist. */
   rowBytesAt(slot: number, main: number): number {
     const page = this.#columns.page(slot);
     const at = this.#columns.at(slot);
-    if (page.main[at] <= main) return page.words[2 * at + 1];
+    if (page.main[at] <= main) return newestBytes(page, at);
     return this.#pool.bytes(page.history[at], this.#pool.lastUpTo(page.history[at], main));
   }
 
@@ -169,18 +169,17 @@ export class KeyIndex {
 
   /** Whether the newest row of the key names a lease. */
   isLeased(slot: number): boolean {
-    return (this.#columns.page(slot).words[2 * this.#columns.at(slot)] & leasedBit) !== 0;
+    return (this.#columns.page(slot).words[2 * this.#columns.at(slot) + 1] & leasedBit) !== 0;
   }
 
   /**
    * Records a put; `slot` is the result of {@link find} (-1: a new key), `bytes` the size of its row. Returns the slot.
    */
   put(slot: number, key: Uint8Array, main: number, sub: number, isLeased: boolean, bytes: number): number {
-    const flagged = isLeased ? (sub | leasedBit) >>> 0 : sub;
-    if (slot < 0) return this.#create(key, main, flagged, bytes);
+    if (slot < 0) return this.#create(key, main, sub, isLeased, bytes);
     const version = this.version(slot);
     const create = version === 0 ? main : this.createRevision(slot);
-    const previousBytes = this.#pushNewest(slot, main, flagged, bytes);
+    const previousBytes = this.#pushNewest(slot, main, sub, sizeWord(bytes, isLeased));
     this.#columns.setCreate(slot, create);
     this.#columns.setVersion(slot, version + 1);
     const chunk = this.order.chunkOf(slot);
@@ -202,7 +201,7 @@ export class KeyIndex {
   /** Records the deletion of a live key. */
   tombstone(slot: number, main: number, sub: number, bytes: number): void {
     assert(this.isLive(slot), "tombstone on a deleted key");
-    const previousBytes = this.#pushNewest(slot, main, (sub | tombstoneBit) >>> 0, bytes);
+    const previousBytes = this.#pushNewest(slot, main, (sub | tombstoneBit) >>> 0, sizeWord(bytes, false));
     this.#columns.setVersion(slot, 0);
     const chunk = this.order.chunkOf(slot);
     chunk.rows++;
@@ -334,10 +333,10 @@ export class KeyIndex {
     assert(this.#unsorted !== undefined, "load outside of a bulk load");
     const hash = this.#hash(key);
     const slot = this.#table.find(key, hash);
-    const flags = isTombstone ? tombstoneBit : isLeased ? leasedBit : 0;
-    const flagged = (sub | flags) >>> 0;
+    const flagged = (isTombstone ? sub | tombstoneBit : sub) >>> 0;
+    const size = sizeWord(bytes, isLeased && !isTombstone);
     const storedVersion = isTombstone ? 0 : Math.max(version, 1);
-    if (slot < 0) return this.#allocate(key, hash, main, flagged, create, storedVersion, bytes);
+    if (slot < 0) return this.#allocate(key, hash, main, flagged, create, storedVersion, size);
     const page = this.#columns.page(slot);
     const at = this.#columns.at(slot);
     const order = main - page.main[at] || sub - (page.words[2 * at] & subMask);
@@ -345,9 +344,9 @@ export class KeyIndex {
     const isOlder = order < 0;
     if (isOlder || (isTombstone && !this.isLive(slot))) this.#unsorted.set(slot, 1);
     if (isOlder) {
-      page.history[at] = this.#pool.append(page.history[at], main, (flagged & ~leasedBit) >>> 0, bytes);
+      page.history[at] = this.#pool.append(page.history[at], main, flagged, bytes);
     } else {
-      this.#pushNewest(slot, main, flagged, bytes);
+      this.#pushNewest(slot, main, flagged, size);
       this.#columns.setCreate(slot, create);
       this.#columns.setVersion(slot, storedVersion);
     }
@@ -366,7 +365,7 @@ export class KeyIndex {
     for (; !this.isLive(slot) && isTombstone(end - 1); end--) {
       page.main[at] = pool.main(history, end - 1);
       page.words[2 * at] = pool.sub(history, end - 1);
-      page.words[2 * at + 1] = pool.bytes(history, end - 1);
+      page.words[2 * at + 1] = sizeWord(pool.bytes(history, end - 1), false);
       this.#columns.setCreate(slot, 0);
     }
     const isKept = (index: number): boolean => index < end && !(isTombstone(index) && isTombstone(index - 1));
@@ -428,8 +427,8 @@ export class KeyIndex {
     return hashKey(key, this.#seedLow, this.#seedHigh);
   }
 
-  #create(key: Uint8Array, main: number, flaggedSub: number, bytes: number): number {
-    const slot = this.#allocate(key, this.#hash(key), main, flaggedSub, main, 1, bytes);
+  #create(key: Uint8Array, main: number, sub: number, isLeased: boolean, bytes: number): number {
+    const slot = this.#allocate(key, this.#hash(key), main, sub, main, 1, sizeWord(bytes, isLeased));
     const chunk = this.order.insert(slot, key);
     chunk.live++;
     chunk.rows++;
@@ -441,6 +440,7 @@ export class KeyIndex {
     return slot;
   }
 
+  /** @param size - a {@link sizeWord}. */
   #allocate(
     key: Uint8Array,
     hash: number,
@@ -448,7 +448,7 @@ export class KeyIndex {
     flaggedSub: number,
     create: number,
     version: number,
-    bytes: number,
+    size: number,
   ): number {
     const slot = this.#columns.allocate();
     const page = this.#columns.page(slot);
@@ -456,7 +456,7 @@ export class KeyIndex {
     page.address[at] = this.#slabs.add(key);
     page.main[at] = main;
     page.words[2 * at] = flaggedSub;
-    page.words[2 * at + 1] = bytes;
+    page.words[2 * at + 1] = size;
     this.#columns.setCreate(slot, create);
     this.#columns.setVersion(slot, version);
     page.history[at] = noHistory;
@@ -464,8 +464,8 @@ export class KeyIndex {
     return slot;
   }
 
-  /** @returns the size of the previously newest row. */
-  #pushNewest(slot: number, main: number, flaggedSub: number, bytes: number): number {
+  /** @param size - a {@link sizeWord}. @returns the size of the previously newest row. */
+  #pushNewest(slot: number, main: number, flaggedSub: number, size: number): number {
     const page = this.#columns.page(slot);
     const at = this.#columns.at(slot);
     const oldMain = page.main[at];
@@ -474,11 +474,11 @@ export class KeyIndex {
       main > oldMain || (main === oldMain && (flaggedSub & subMask) > (oldSub & subMask)),
       "the revisions of a key must increase",
     );
-    const oldBytes = page.words[2 * at + 1];
-    page.history[at] = this.#pool.append(page.history[at], oldMain, (oldSub & ~leasedBit) >>> 0, oldBytes);
+    const oldBytes = newestBytes(page, at);
+    page.history[at] = this.#pool.append(page.history[at], oldMain, oldSub, oldBytes);
     page.main[at] = main;
     page.words[2 * at] = flaggedSub;
-    page.words[2 * at + 1] = bytes;
+    page.words[2 * at + 1] = size;
     return oldBytes;
   }
 
@@ -489,8 +489,8 @@ export class KeyIndex {
     const key = this.#slabs.view(address);
     const chunk = this.order.chunkOf(slot);
     chunk.rows--;
-    chunk.bytes -= page.words[2 * at + 1];
-    this.observer?.changed(key, 0, 0, -page.words[2 * at + 1]);
+    chunk.bytes -= newestBytes(page, at);
+    this.observer?.changed(key, 0, 0, -newestBytes(page, at));
     this.order.remove(slot);
     this.#table.remove(this.#hash(key), slot);
     this.#pool.free(page.history[at]);

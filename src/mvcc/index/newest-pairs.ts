@@ -8,7 +8,7 @@
  */
 import { sizeOfVarint, writeVarint } from "../../wire/hot/wire-writer.ts";
 import { createTag, keyTag, modTag, versionTag } from "../stored-pair.ts";
-import type { Columns } from "./columns.ts";
+import { type Columns, leasedBit } from "./columns.ts";
 import type { KeySlabs } from "./key-slabs.ts";
 import type { RevisionList } from "./revision-list.ts";
 
@@ -61,8 +61,8 @@ export class NewestPairs {
       const main = mains[index];
       const page = columns.page(slot);
       const at = columns.at(slot);
-      // If the key has a lease, the leased bit makes this comparison fail.
       if (page.main[at] !== main || page.words[2 * at] !== subs[index]) break;
+      if ((page.words[2 * at + 1] & leasedBit) !== 0) break;
       const create = columns.create(slot);
       const address = page.address[at];
       const length = slabs.length(address);

@@ -7,7 +7,7 @@
  *
  * Searching compares in place and skips the prefix that is known to be shared with both neighbours of the gap.
  */
-import type { Columns } from "./columns.ts";
+import { type Columns, newestBytes } from "./columns.ts";
 import type { KeySlabs } from "./key-slabs.ts";
 import type { RevisionPool } from "./revision-pool.ts";
 
@@ -167,10 +167,10 @@ export class SortedSlots {
     const older = this.#pool.count(history);
     page.chunk[at] = chunk.id;
     chunk.rows += older + 1;
-    chunk.bytes += page.words[2 * at + 1] + this.#pool.bytesOfOldest(history, older);
+    chunk.bytes += newestBytes(page, at) + this.#pool.bytesOfOldest(history, older);
     if (page.version[at] === 0) return;
     chunk.live++;
-    chunk.liveBytes += page.words[2 * at + 1];
+    chunk.liveBytes += newestBytes(page, at);
   }
 
   /** The chunk that holds or would hold `key`: the last chunk whose first key is <= `key`, or else the first chunk. */

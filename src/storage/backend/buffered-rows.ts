@@ -2,7 +2,7 @@
  * An append-only list of rows in ascending order of (main, sub, tombstone). One revision may add millions, so a row is four
  * numbers in a page instead of an object, and growing copies nothing:
  *
- *     main | sub | buffer number * 2^32 + offset of the value | length of the value * 2 + tombstone
+ *     main | sub | number of the buffer in its page * 2^32 + offset of the value | length of the value * 2 + tombstone
  */
 import type { AppendSource } from "../bbolt/append.ts";
 import { rowKeySize, tombstoneKeySize, writeRowKey } from "./row-key.ts";
@@ -15,8 +15,8 @@ const offsetRange = 2 ** 32;
 export class BufferedRows implements AppendSource {
   length = 0;
   readonly #pages: Float64Array[] = [];
-  /** Consecutive values usually share a buffer: the store allocates them from slabs. */
-  readonly #buffers: ArrayBufferLike[] = [];
+  /** By page. Consecutive values usually share a buffer: the store allocates them from slabs. */
+  readonly #buffers: ArrayBufferLike[][] = [];
 
   main(index: number): number {
     return this.#cell(index, 0);
@@ -37,7 +37,8 @@ export class BufferedRows implements AppendSource {
   /** A view. */
   value(index: number): Uint8Array {
     const address = this.#cell(index, 2);
-    return new Uint8Array(this.#buffers[Math.floor(address / offsetRange)], address >>> 0, this.valueSize(index));
+    const buffer = this.#buffers[index >>> pageShift][Math.floor(address / offsetRange)];
+    return new Uint8Array(buffer, address >>> 0, this.valueSize(index));
   }
 
   keySize(index: number): number {
@@ -60,13 +61,17 @@ export class BufferedRows implements AppendSource {
   /** Requires {@link isAfterLast}. Retains the buffer of `value`. */
   append(main: number, sub: number, tombstone: boolean, value: Uint8Array): void {
     const at = (this.length & pageMask) * columns;
-    if (at === 0) this.#pages.push(new Float64Array(columns << pageShift));
     const { buffer } = value;
-    if (this.#buffers.at(-1) !== buffer) this.#buffers.push(buffer);
+    if (at === 0) {
+      this.#pages.push(new Float64Array(columns << pageShift));
+      this.#buffers.push([buffer]);
+    }
+    const buffers = this.#buffers[this.length >>> pageShift];
+    if (buffers[buffers.length - 1] !== buffer) buffers.push(buffer);
     const page = this.#pages[this.length++ >>> pageShift];
     page[at] = main;
     page[at + 1] = sub;
-    page[at + 2] = (this.#buffers.length - 1) * offsetRange + value.byteOffset;
+    page[at + 2] = (buffers.length - 1) * offsetRange + value.byteOffset;
     page[at + 3] = value.length * 2 + Number(tombstone);
   }
 
