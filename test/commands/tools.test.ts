@@ -11,7 +11,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { withClient } from "../support/client.ts";
 import { program, removeFolder, runSync, ServerProcess, temporaryFolder, type RunResult } from "../support/process.ts";
@@ -94,13 +94,17 @@ test("snapshot status and restore, which Kubernetes' documentation uses and 3.6 
 const hasScript = spawnSync("script", ["--version"]).error === undefined;
 
 test.skipIf(!hasScript)(
-  "snapshot save shows a progress bar only on a terminal (skipped without util-linux' script)",
-  () => {
-    const line = `'${program("etcdctl")}' --endpoints=${server.endpoint} snapshot save seen.db`;
-    const output = runSync("script", ["-qec", line, "/dev/null"], { cwd: folder }).stdout;
-    expect(output).toMatch(/\r(\d+) \/ \1 \[-{60}\] 100\.00%\r?\n/);
-    expect(output).toContain("Snapshot saved at seen.db");
-    expect(etcdctl("snapshot", "save", "unseen.db").stderr).not.toContain("100.00%");
+  "a long command shows its progress only on a terminal, and erases it (skipped without util-linux' script)",
+  async () => {
+    const { port, close } = await refusingPort();
+    onTestFinished(close);
+    const endpoint = `--endpoints=127.0.0.1:${port}`;
+    const args = [endpoint, "--dial-timeout=3s", "--command-timeout=3s", "defrag"];
+    const onTerminal = (line: string): string =>
+      runSync("script", ["-qec", `'${program("etcdctl")}' ${line}`, join(folder, "typescript")], { cwd: folder })
+        .stdout;
+    expect(onTerminal(args.join(" "))).toMatch(/\rRunning for \d+ s\r {15,}\r\S/);
+    expect(runSync(program("etcdctl"), args).stderr).not.toContain("\r");
   },
 );
 

@@ -38,7 +38,7 @@ import { applyMemoryLimit, createStallMonitor, logMemoryBudget } from "../../emb
 import { type RunningMember, runMember, type RunOptions } from "../../embed/run-member.ts";
 import { serviceManager } from "./service-manager/notify.ts";
 import { StartProgress } from "./service-manager/start-progress.ts";
-import { totalFileBytes } from "../../platform/node/disk-file.ts";
+import { totalFileBytes } from "../../platform/node/file-activity.ts";
 import { resolveSettings, type Settings, StartSettingError } from "../../embed/settings/settings.ts";
 import { versionText } from "../../embed/version.ts";
 

@@ -5,6 +5,7 @@
 import type { ClientSecurity } from "../../client/channel.ts";
 import type { Explainer } from "../../client/tools/client.ts";
 import type { FlagSet, FlagSpec } from "./flags.ts";
+import type { Progress } from "./progress.ts";
 import type { Terminal } from "./terminal.ts";
 
 /** One command; `run` is absent for a command that only groups others. */
@@ -33,6 +34,8 @@ export interface Command {
   readonly commands?: readonly Command[];
   /** A deprecated command: matched only by its full name, and omitted from the help. */
   readonly isHidden?: boolean;
+  /** The command may take long on a large database; see `Progress.start`. */
+  readonly showsProgress?: Parameters<Progress["start"]>[0];
   /** Omits `[flags]` from the usage line. */
   readonly bareUsageLine?: boolean;
   /** Validates the positional arguments. @returns an error text, or undefined if they are valid. */

@@ -48,6 +48,7 @@ export async function execute(program: Program, args: readonly string[], termina
   }
   const problem = command.checkArguments?.(flags.arguments, title) ?? missingFlags(command, flags);
   if (problem !== undefined) return usageError(problem);
+  if (command.showsProgress !== undefined) terminal.progress?.start(command.showsProgress);
   await command.run({
     flags,
     args: flags.arguments,

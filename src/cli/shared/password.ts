@@ -18,10 +18,12 @@ stty -echo; printf %s "$0" >&3; IFS= read -r line; stty echo; printf %s "$line"`
 /** @returns the line; empty when the input has ended. */
 export async function askPassword(prompt: string, terminal: Terminal): Promise<string> {
   terminal.flush();
+  terminal.progress?.interrupt(false);
   const line = isatty(0)
     ? ((await readThroughShell(prompt)) ?? (await readWithoutEcho(prompt, terminal)))
     : readFromPipe(prompt, terminal);
   terminal.output.write("\n");
+  terminal.flush();
   return line;
 }
 

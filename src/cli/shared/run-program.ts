@@ -20,6 +20,7 @@ export async function runProgram(program: Program, cleanUp: () => void): Promise
   const args = processArguments();
   showAsProgram();
   const exitCode = await runCommandLine(program, args, terminal);
+  terminal.progress?.stop();
   terminal.flush();
   cleanUp();
   // Exit explicitly, because leftover timers and sockets would keep the process alive.

@@ -10,9 +10,22 @@ import { runPendingCleanups } from "./pending-cleanups.ts";
 /** A shell reports death by a signal as this plus the signal number. */
 const signalStatus = 128;
 
+type Observer = (descriptor: 1 | 2, bytes: Uint8Array) => void;
+let observer: Observer | undefined;
+
+/** Replaces the observer, which is called before each write. */
+export function observeStandardWrites(beforeWrite: Observer): void {
+  observer = beforeWrite;
+}
+
 /** Blocks until everything is written or dropped. @param descriptor - 1: standard output, 2: standard error. */
 export function writeStandard(descriptor: 1 | 2, part: string | Uint8Array): void {
   const bytes = typeof part === "string" ? Buffer.from(part, "utf8") : part;
+  observer?.(descriptor, bytes);
+  writeUnobserved(descriptor, bytes);
+}
+
+export function writeUnobserved(descriptor: 1 | 2, bytes: Uint8Array): void {
   for (let offset = 0; offset < bytes.length;) {
     try {
       offset += writeSync(descriptor, bytes, offset);

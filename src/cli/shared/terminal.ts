@@ -3,10 +3,12 @@
  * bytes: keys and values are printed unchanged.
  */
 import { fstatSync, readSync } from "node:fs";
+import { isatty } from "node:tty";
 import { emptyBytes } from "../../base/bytes.ts";
 import { FileTooLargeError } from "../../base/file-limits.ts";
-import { writeStandard } from "./standard-streams.ts";
+import { observeStandardWrites, writeStandard, writeUnobserved } from "./standard-streams.ts";
 import { type InputLine, inputLines } from "./input-lines.ts";
+import { Progress } from "./progress.ts";
 
 /** Takes text (as UTF-8) or bytes, in order. */
 export interface Sink {
@@ -21,6 +23,8 @@ export interface Terminal {
   /** Reads lines of standard input asynchronously, so that signals and streams are still handled. */
   lines(): AsyncIterableIterator<InputLine>;
   readonly environment: Readonly<Record<string, string | undefined>>;
+  /** Only if standard error is a terminal. */
+  readonly progress?: Progress | undefined;
   /** Writes the buffered output. */
   flush(): void;
 }
@@ -56,9 +60,11 @@ class DescriptorSink implements Sink {
 
 /** Standard output, error and input of this process. */
 export function processTerminal(): Terminal {
+  const progress = isatty(2) ? terminalProgress() : undefined;
   const output = new DescriptorSink(1);
   const error = new DescriptorSink(2);
   return {
+    progress,
     output,
     error: {
       // Errors are unbuffered, and follow any output written before them.
@@ -69,13 +75,30 @@ export function processTerminal(): Terminal {
       },
     },
     readInput: (bytesMax) => readDescriptor(0, bytesMax),
-    lines: () => inputLines(process.stdin),
+    lines: () => (progress === undefined ? inputLines(process.stdin) : linesEndingPrompts(progress)),
     environment: process.env,
     flush() {
       output.flush();
       error.flush();
     },
   };
+}
+
+function terminalProgress(): Progress {
+  const progress = new Progress((text) => writeUnobserved(2, Buffer.from(text)));
+  const isOutputShown = isatty(1);
+  // A pipe may lead to the terminal too, but its reader decides where the cursor stays.
+  observeStandardWrites((descriptor, bytes) =>
+    progress.interrupt(bytes.at(-1) === 0x0a || (descriptor === 1 && !isOutputShown)),
+  );
+  return progress;
+}
+
+async function* linesEndingPrompts(progress: Progress): AsyncIterableIterator<InputLine> {
+  for await (const line of inputLines(process.stdin)) {
+    progress.interrupt(true);
+    yield line;
+  }
 }
 
 const readChunkBytes = 64 * 1024;

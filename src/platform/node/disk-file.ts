@@ -16,6 +16,7 @@ import type { Logger } from "../logger.ts";
 import { writeThenSync } from "../write-then-sync.ts";
 import { blocking, diskError, ignoring, inPool } from "./disk-calls.ts";
 import { readAsync, type ReadSource } from "./disk-reads.ts";
+import { countFileBytes } from "./file-activity.ts";
 import { isListedAsLocked, openWithFlock, tryFlock } from "./flock.ts";
 import { unlessDenied } from "./inherited-owners.ts";
 import { syncThread, type SystemFailure } from "./sync-thread.ts";
@@ -37,12 +38,6 @@ function writev(descriptor: number, sources: readonly Uint8Array[], position: nu
 }
 
 let hasWarnedOfMissingFlock = false;
-let fileBytes = 0;
-
-/** The bytes of all reads and writes that this process has started, apart from {@link NodeFile.writeDurably}. */
-export function totalFileBytes(): number {
-  return fileBytes;
-}
 
 export class NodeFile implements DiskFile {
   readonly path: string;
@@ -80,7 +75,7 @@ export class NodeFile implements DiskFile {
         if (read === 0) break;
         count += read;
       }
-      fileBytes += count;
+      countFileBytes(count);
       return count;
     } catch (error) {
       throw diskError(this.path, error);
@@ -88,7 +83,7 @@ export class NodeFile implements DiskFile {
   }
 
   read(target: Uint8Array, position: number, urgency: ReadUrgency = "needed"): Promise<number> {
-    fileBytes += target.length;
+    countFileBytes(target.length);
     return readAsync(this.#source, target, position, urgency);
   }
 
@@ -103,7 +98,7 @@ export class NodeFile implements DiskFile {
         const bytesWritten = await writev(this.#descriptor, rest, offset);
         rest = dropFirst(rest, bytesWritten);
         offset += bytesWritten;
-        fileBytes += bytesWritten;
+        countFileBytes(bytesWritten);
       }
     });
   }
@@ -114,7 +109,7 @@ export class NodeFile implements DiskFile {
       while (count < source.length) {
         count += fs.writeSync(this.#descriptor, source, count, source.length - count, position + count);
       }
-      fileBytes += count;
+      countFileBytes(count);
     } catch (error) {
       throw diskError(this.path, error);
     }

@@ -8,7 +8,6 @@ import { CommandFailure, ExitCode } from "../../shared/failure.ts";
 import { quote } from "../../../base/quote.ts";
 import type { FlagSpec } from "../../shared/flags.ts";
 import { httpGet } from "../../shared/http-get.ts";
-import { ProgressBar } from "../../shared/progress-bar.ts";
 import type { Terminal } from "../../shared/terminal.ts";
 import { type Context, openContext, request } from "../connect.ts";
 import { type LoadStats, runLoad } from "../load-check.ts";
@@ -124,9 +123,11 @@ async function checkPerformance(invocation: Invocation): Promise<void> {
   const { perSecond, clients: count } = performance[sizeOf(invocation)];
   const [context, clients] = await openClients(invocation, count, "'etcdctl del --prefix %s'");
   const { clock } = clients[0].channel;
-  const bar = new ProgressBar(terminal.error, performanceSeconds);
   const start = clock.monotonic();
-  const ticker = clock.setTicker(() => bar.show(Math.floor((clock.monotonic() - start) / 1000)), barMs);
+  const ticker = clock.setTicker(
+    () => terminal.progress?.show(Math.floor((clock.monotonic() - start) / 1000), performanceSeconds),
+    barMs,
+  );
   const prefix = flags.text("prefix");
   const stats = await runLoad(clock, {
     clients,
@@ -138,7 +139,6 @@ async function checkPerformance(invocation: Invocation): Promise<void> {
     signal: untilSignal(),
   });
   ticker.cancel();
-  bar.finish();
   const print = (line: string): void => terminal.output.write(`${line}\n`);
   try {
     const { header } = await clients[0].call(methods.deleteRange, prefixRange(prefix), { timeoutMs: maintenanceMs });
@@ -187,11 +187,10 @@ async function checkScale(invocation: Invocation): Promise<void> {
     `Start data scale check for work load [${keys} key-value pairs, 1024 bytes per key-value, ${count} concurrent clients].`,
   );
   terminal.flush();
-  const bar = new ProgressBar(terminal.error, keys);
   const prefix = flags.text("prefix");
   let done = 0;
   const { clock } = clients[0].channel;
-  const ticker = clock.setTicker(() => bar.show(done), barMs);
+  const ticker = clock.setTicker(() => terminal.progress?.show(done, keys), barMs);
   const stats = await runLoad(clock, {
     clients,
     prefix,
@@ -202,7 +201,6 @@ async function checkScale(invocation: Invocation): Promise<void> {
     onDone: () => done++,
   });
   ticker.cancel();
-  bar.finish();
   const after = await residentBytes(context, "after", terminal);
   const { header } = await request(clients[0].call(methods.deleteRange, prefixRange(prefix)));
   if (flags.bool("auto-compact")) await compact(clients[0], header?.revision ?? 0n, terminal);

@@ -10,6 +10,7 @@ export const compactionCommand: Command = {
   name: "compaction",
   synopsis: "[options] <revision>",
   summary: "Compacts the event history in etcd",
+  showsProgress: "always",
   flags: [
     {
       name: "physical",

@@ -11,6 +11,7 @@ export const defragCommand: Command = {
   name: "defrag",
   summary: "Defragments the storage of the etcd members with given endpoints",
   sharedFlags: [clusterFlag],
+  showsProgress: "always",
   async run(invocation) {
     const { endpoints, connect, timeoutMs } = await openContext(invocation);
     const { terminal } = invocation;

@@ -11,9 +11,7 @@ import { humanSize } from "../../../base/human-size.ts";
 import { ToolLogger } from "../../shared/tool-logger.ts";
 import { openContext } from "../connect.ts";
 import { checkOutputPath, writeNewFile } from "../../shared/new-file.ts";
-import { ProgressBar } from "../../shared/progress-bar.ts";
-import type { Sink } from "../../shared/terminal.ts";
-import { downloadSnapshot, type Progress } from "../../../client/tools/snapshot-download.ts";
+import { downloadSnapshot } from "../../../client/tools/snapshot-download.ts";
 
 const example = `  # Save snapshot to a given file
   etcdctl snapshot save /backup/etcd-snapshot.db
@@ -93,7 +91,7 @@ async function save(invocation: Invocation): Promise<void> {
         log,
         clientLog: new ToolLogger(terminal.error, { logger: "client", caller: "etcdctl/snapshot-download.ts" }),
         options,
-        onProgress: progressOf(terminal.error),
+        onProgress: ({ done, total }) => terminal.progress?.show(done, total),
       });
       const took = formatDuration(clock.monotonic() - start);
       log.info("fetched snapshot", { endpoint, size: humanSize(size), took, "etcd-version": etcdVersion });
@@ -105,16 +103,6 @@ async function save(invocation: Invocation): Promise<void> {
   } catch (error) {
     throw failure(messageOf(error)); // every failure of this command has the same exit code
   }
-}
-
-/** Shows a progress bar on a terminal, and nothing otherwise. */
-function progressOf(sink: Sink): (progress: Progress) => void {
-  let bar: ProgressBar | undefined;
-  return ({ done, total }) => {
-    bar ??= new ProgressBar(sink, total);
-    if (done < total) bar.show(done);
-    else bar.finish();
-  };
 }
 
 function failure(message: string): CommandFailure {

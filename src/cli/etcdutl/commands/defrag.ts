@@ -8,6 +8,7 @@ import { openStoppedMember } from "../stopped-member.ts";
 export const defragCommand: Command = {
   name: "defrag",
   summary: "Defragments the storage of the etcd",
+  showsProgress: "always",
   flags: [
     {
       name: "data-dir",

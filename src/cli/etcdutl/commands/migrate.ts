@@ -12,6 +12,7 @@ import { openStoppedMember } from "../stopped-member.ts";
 export const migrateCommand: Command = {
   name: "migrate",
   summary: "Migrates schema of etcd data dir files to make them compatible with different etcd version",
+  showsProgress: "always",
   flags: [
     { name: "data-dir", type: "string", initial: "", usage: "Path to the etcd data dir" },
     {

@@ -40,6 +40,7 @@ export const backupCommand: Command = {
       example: "quorate backup save --endpoints https://10.0.0.1:2379 --dir /var/backups/etcd --keep 24",
       exitCodes: { 1: "No verified backup was saved." },
       ignoresOtherFormats: true,
+      showsProgress: "always",
       flags: [
         directoryFlag,
         ...recipientFlags,

@@ -28,6 +28,7 @@ export const encryptCommand: Command = {
   ignoresOtherFormats: true,
   isOffline: true,
   completes: "file",
+  showsProgress: "always",
   flags: [...recipientFlags, ...s3WriteFlags],
   run: encrypt,
 };

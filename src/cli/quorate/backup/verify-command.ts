@@ -33,6 +33,7 @@ export const verifyCommand: Command = {
   ignoresOtherFormats: true,
   isOffline: true,
   completes: "file",
+  showsProgress: "always",
   flags: [
     directoryFlag,
     {

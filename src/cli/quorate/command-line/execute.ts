@@ -46,6 +46,7 @@ export async function execute(program: Program, given: readonly string[], termin
   checkFormat(command, flags);
   const problem = command.checkArguments?.(flags.arguments, pathName(path)) ?? missingFlags(command, flags);
   if (problem !== undefined) throw usageError(problem);
+  if (command.showsProgress !== undefined) terminal.progress?.start(command.showsProgress);
   await command.run({
     flags,
     args: flags.arguments,

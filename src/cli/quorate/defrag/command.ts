@@ -29,6 +29,7 @@ export const defragCommand: Command = {
   },
   ignoresOtherFormats: true,
   sharedFlags: [clusterFlag],
+  showsProgress: "always",
   flags: [
     yesFlag,
     {

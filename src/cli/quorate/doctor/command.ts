@@ -39,6 +39,7 @@ export const doctorCommand: Command = {
   },
   usageExitCode: ExitCode.BadArguments,
   example: "quorate doctor\nquorate doctor --window 10s -w json\nquorate doctor --bundle support.tar.gz",
+  showsProgress: "always",
   flags: [
     {
       name: "bundle",

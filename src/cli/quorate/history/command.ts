@@ -15,6 +15,7 @@ export const historyCommand: Command = {
     2: "Authentication failed, or this node's certificates cannot be read.",
   },
   example: "  quorate history /registry/deployments/shop/web",
+  showsProgress: "always",
   flags: [
     { name: "limit", type: "unsigned", initial: 20n, usage: "maximum number of versions, 1 to 1000" },
     { name: "before", type: "unsigned", initial: 0n, usage: "list only versions with a lower revision" },

@@ -82,6 +82,7 @@ export const preflightCommand: Command = {
   },
   ignoresOtherFormats: true,
   checkArguments: takesNoArguments,
+  showsProgress: "always",
   flags: [
     ...backupDirectoryFlags,
     {

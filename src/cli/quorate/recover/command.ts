@@ -59,6 +59,7 @@ A snapshot file may be compressed with zip or gzip, and encrypted with age.`,
     1: "A source cannot be read, a recovery is impossible or unsafe, the ID is wrong, or a write failed.",
   },
   ignoresOtherFormats: true,
+  showsProgress: "during I/O",
   flags: [
     {
       name: "from",

@@ -23,6 +23,7 @@ export const sendCommand: Command = {
   ignoresOtherFormats: true,
   isOffline: true,
   completes: "file",
+  showsProgress: "during I/O",
   flags: [
     ...sshFlags,
     {

@@ -14,6 +14,7 @@ export const restoreCommand: Command = {
     "quorate restore --from s3://backups/etcd --data-dir /var/lib/etcd",
   exitCodes: { 1: "Nothing was restored; the command can be repeated." },
   isOffline: true,
+  showsProgress: "always",
   flags: [
     {
       name: "from",

@@ -24,6 +24,7 @@ export const spaceCommand: Command = {
     2: "With --cluster, authentication failed before the members were listed.",
   },
   sharedFlags: [clusterFlag],
+  showsProgress: "always",
   flags: [
     { name: "limit", type: "unsigned", initial: 10n, usage: "number of prefixes and keys to list, 1 to 100" },
     ...snapshotFlags,

@@ -3,7 +3,6 @@ import { NodeClock } from "../../../platform/node/clock.ts";
 import { slicerOf } from "../../../platform/slicer.ts";
 import { readSnapshotSpace } from "../../../tools/diagnosis/snapshot-space.ts";
 import type { MemberSpace } from "../../../tools/diagnosis/space.ts";
-import { ProgressBar } from "../../shared/progress-bar.ts";
 import { temporaryFilesFor } from "../../shared/snapshot-database.ts";
 import type { Terminal } from "../../shared/terminal.ts";
 import { readSnapshot } from "../get/snapshot-file.ts";
@@ -22,13 +21,12 @@ export function measureSnapshotFile(
   { limit, terminal, identityFile }: MeasureOptions,
 ): Promise<MemberSpace> {
   return readSnapshot(path, terminal, identityFile, async (db, disk) => {
-    const bar = new ProgressBar(terminal.error, 100);
     const space = await readSnapshotSpace(db, {
       limit,
       createFile: temporaryFilesFor(disk, path),
       run: (steps) => slicerOf(new NodeClock()).run("usage report", steps),
-      onProgress: (share) => bar.show(Math.floor(share * 100)),
-    }).finally(() => bar.erase());
+      onProgress: (share) => terminal.progress?.show(Math.floor(share * 100), 100),
+    });
     db.close();
     return space;
   });

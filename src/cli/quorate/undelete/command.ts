@@ -16,6 +16,7 @@ after an interruption.`,
     0: "The plan was carried out or printed. It may have skipped keys.",
     1: "No deletion was found, the plan was not confirmed, or not all of it was written.",
   },
+  showsProgress: "always",
   flags: [
     { name: "namespace", shorthand: "n", type: "string", initial: "", usage: "Kubernetes namespace to restore" },
     { name: "etcd-prefix", type: "string", initial: "", usage: "the API server's --etcd-prefix (default: detected)" },
