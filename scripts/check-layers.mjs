@@ -186,7 +186,7 @@ const allowed = {
   "offline/unpack": ["base", "platform", "storage/bbolt"],
   "tools/kubernetes": ["base", "wire"],
   "tools/history": [...member, "client", "offline/inspect", "backup", "offline/restore", "tools/kubernetes"],
-  "tools/undelete": ["base", "platform", "wire", "client", "tools/kubernetes", "tools/history"],
+  "tools/undelete": ["offline/inspect", "base", "platform", "wire", "client", "tools/kubernetes", "tools/history"],
   "offline/migrate": [...member, ...serverModules],
   "offline/restore": [...member, ...serverModules, "backup", "offline/inspect", "offline/unpack"],
   "tools/recovery": [

@@ -1,4 +1,5 @@
 /** The widths and containers that only tens of millions of keys would exhaust; see docs/reference/limits.md. */
+/* oxlint-disable no-extend-native -- the limits of maps and arrays are lowered for the duration of one call */
 import { expect, test } from "vitest";
 import { Attachments } from "../lease/attachments.ts";
 import { BufferedRows } from "../storage/backend/buffered-rows.ts";

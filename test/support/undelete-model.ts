@@ -11,7 +11,15 @@ import { prefixEnd } from "../../src/base/bytes.ts";
 import { messageOf } from "../../src/base/errors.ts";
 import { methods } from "../../src/client/methods.ts";
 import type { Client } from "../../src/client/tools/client.ts";
-import type { SeededRandom } from "../../src/platform/virtual/index.ts";
+import {
+  Scheduler,
+  type SeededRandom,
+  VirtualClock,
+  VirtualDisk,
+  VirtualDrive,
+} from "../../src/platform/virtual/index.ts";
+import type { SortSpace } from "../../src/offline/inspect/key-sorter.ts";
+import { unlinkedFiles } from "../../src/offline/inspect/temporary-files.ts";
 import { ClusterHistory } from "../../src/tools/history/cluster-history.ts";
 import type { Archive } from "../../src/tools/history/history.ts";
 import { defaultLimits } from "../../src/tools/undelete/batches.ts";
@@ -38,6 +46,12 @@ export interface UndeleteResult {
 
 const timeoutMs = 30_000;
 
+/** Moves every few keys to a file. */
+export function tinySpace(): SortSpace {
+  const disk = new VirtualDisk(new VirtualDrive({ seed: 1 }), new VirtualClock(new Scheduler()));
+  return { createFile: unlinkedFiles(disk, "/keys"), limits: { tableBytes: 1000, runsPerMerge: 16 } };
+}
+
 export async function runUndelete(
   client: Client,
   request: UndeleteRequest,
@@ -49,7 +63,11 @@ export async function runUndelete(
   try {
     const cluster = await ClusterHistory.open(client, scope.range.key, timeoutMs);
     const given = revision === undefined ? undefined : { revision, isOfArchive: false };
-    const proposal = await propose(client, await selectKeys(scope, cluster, archive, given), options);
+    const proposal = await propose(
+      client,
+      await selectKeys(scope, { cluster, archive, space: tinySpace() }, given),
+      options,
+    );
     const outcome = writes ? await carryOut(client, proposal, options, { isStale: false }) : undefined;
     if (outcome?.failure !== undefined) throw outcome.failure;
     const { plan, warnings } = proposal;

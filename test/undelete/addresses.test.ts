@@ -7,6 +7,7 @@ import { defaultLimits } from "../../src/tools/undelete/batches.ts";
 import { keyBytes, prefixScope } from "../../src/tools/undelete/scope.ts";
 import { carryOut, type Proposal, propose, selectKeys } from "../../src/tools/undelete/undelete.ts";
 import { protobufObject } from "../support/kubernetes-values.ts";
+import { tinySpace } from "../support/undelete-model.ts";
 import { VirtualFleet } from "../support/virtual-fleet.ts";
 
 const options = { keepUids: false, detachLeases: false, limits: defaultLimits, timeoutMs: 30_000 };
@@ -38,7 +39,9 @@ async function proposalFor(prefix: string, value: Uint8Array): Promise<Proposal>
   await put(key, value);
   await fleet.run(client.call(methods.deleteRange, { key: keyBytes(key) }));
   const cluster = await fleet.run(ClusterHistory.open(client, keyBytes(key), options.timeoutMs));
-  const selection = await fleet.run(selectKeys(prefixScope(keyBytes(key), prefix), cluster, undefined, undefined));
+  const selection = await fleet.run(
+    selectKeys(prefixScope(keyBytes(key), prefix), { cluster, archive: undefined, space: tinySpace() }, undefined),
+  );
   return fleet.run(propose(client, selection, options));
 }
 

@@ -40,8 +40,8 @@ async function copyHistory(client: Client): Promise<(until: bigint) => History> 
       const selected = changes.filter(
         ({ key, revision }) => revision <= at && isInRange(range, key) && filter?.(key) !== false,
       );
-      for (const kv of new Map(selected.map(({ key, kv }) => [key.join(), kv])).values())
-        if (kv !== undefined) yield kv;
+      const newest = [...new Map(selected.map(({ key, kv }) => [key.join(), kv])).values()];
+      yield* newest.filter((kv) => kv !== undefined).sort((a, b) => Buffer.compare(a.key, b.key));
     },
     async replay(range, after, last, visit) {
       for (const it of changes) if (it.revision > after && it.revision <= last && isInRange(range, it.key)) visit(it);

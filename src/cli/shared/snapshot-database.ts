@@ -40,13 +40,17 @@ async function unpack(disk: Disk, source: DiskFile, given: GivenFile, file: Disk
 
 /** In the temporary directory or, in a container where that is not writable, next to the snapshot. */
 export function temporaryFilesFor(disk: Disk, snapshotPath: string): TemporaryFiles {
-  const createIn = (directory: string): DiskFile => unlinkedFiles(disk, join(directory, `.quorate-${randomUUID()}`))();
+  return temporaryFilesIn(disk, [tmpdir(), dirname(snapshotPath)]);
+}
+
+/** In the first of the directories that is writable. */
+export function temporaryFilesIn(disk: Disk, [directory, ...others]: readonly string[]): TemporaryFiles {
   return () => {
     try {
-      return createIn(tmpdir());
+      return unlinkedFiles(disk, join(directory, `.quorate-${randomUUID()}`))();
     } catch (error) {
-      if (!(error instanceof DiskError)) throw error;
-      return createIn(dirname(snapshotPath));
+      if (!(error instanceof DiskError) || others.length === 0) throw error;
+      return temporaryFilesIn(disk, others)();
     }
   };
 }

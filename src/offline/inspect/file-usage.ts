@@ -42,7 +42,7 @@ const scanShare = 0.7;
 /** @throws {Error} from a step, if the file is corrupt or not etcd's. */
 export function* fileUsage(db: BoltDb, options: FileUsageOptions): Steps<FileUsage> {
   const tx = db.begin(false);
-  const totals = new KeySorter(keyTotalFormat, options.createFile);
+  const totals = new KeySorter(keyTotalFormat, { createFile: options.createFile });
   try {
     const keyBucket = tx.bucket(buckets.key.bytes);
     if (keyBucket === undefined) throw new Error('it is a bbolt database without etcd\'s bucket "key"');

@@ -21,7 +21,10 @@ test("totals match a reference map for any table size, number of merge passes an
     fc.constantFrom(2, 5, 256),
     fc.oneof(fc.constantFrom(0, Infinity), fc.nat(2_000_000)),
     (all, tableBytes, runsPerMerge, freeBytes) => {
-      const totals = new KeySorter(keyTotalFormat, files.create(freeBytes), { tableBytes, runsPerMerge });
+      const totals = new KeySorter(keyTotalFormat, {
+        createFile: files.create(freeBytes),
+        limits: { tableBytes, runsPerMerge },
+      });
       const expected = new Map<string, KeyTotal>();
       for (const { key, bytes, isTombstone } of all) {
         const before = expected.get(key) ?? { rows: 0, bytes: 0 };

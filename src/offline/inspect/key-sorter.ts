@@ -22,11 +22,17 @@ export interface RecordFormat<Item extends Keyed> {
   combine?(older: Item, newer: Item): Item;
 }
 
-export interface SortLimits {
+interface SortLimits {
   /** The memory of the table, estimated as {@link entryBytes} plus the length for each key. */
   readonly tableBytes: number;
   /** Runs that are merged together, at least 2. More runs are first merged in groups. */
   readonly runsPerMerge: number;
+}
+
+export interface SortSpace {
+  /** A sorter calls it at most once. */
+  readonly createFile: TemporaryFiles;
+  readonly limits?: SortLimits;
 }
 
 /** About 30,000 keys of Kubernetes in a run, and 7 million in one merge. */
@@ -55,8 +61,7 @@ export class KeySorter<Item extends Keyed> {
   #runs: Run[] = [];
   #hasFileFailed = false;
 
-  /** @param createFile - called at most once. */
-  constructor(format: RecordFormat<Item>, createFile: TemporaryFiles, limits = defaultLimits) {
+  constructor(format: RecordFormat<Item>, { createFile, limits = defaultLimits }: SortSpace) {
     this.#format = format;
     this.#createFile = createFile;
     this.#limits = limits;

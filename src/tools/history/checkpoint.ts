@@ -6,9 +6,8 @@ import { createHash } from "node:crypto";
 import { asBuffer } from "../../base/bytes.ts";
 import { runToCompletion } from "../../base/steps.ts";
 import { TopList } from "../../mvcc/usage/top-keys.ts";
-import { type Keyed, KeySorter, type RecordFormat } from "../../offline/inspect/key-sorter.ts";
+import { type Keyed, KeySorter, type RecordFormat, type SortSpace } from "../../offline/inspect/key-sorter.ts";
 import type { KeyValue } from "../../wire/gen/mvccpb/kv.ts";
-import type { SortSpace } from "./file-history.ts";
 import type { History, KeyRange } from "./history.ts";
 
 /** The keys at one revision of a history. */
@@ -46,12 +45,12 @@ const textOf = (key: Uint8Array): string => asBuffer(key).toString("latin1");
 /** @param writtenBy - the last revision of the backup that will be compared, if it is known. */
 export async function readCheckpoint(
   history: History,
-  { createFile, limits }: SortSpace,
+  space: SortSpace,
   range: KeyRange,
   revision: bigint,
   writtenBy = revision,
 ): Promise<Checkpoint> {
-  const keys = new KeySorter(entryFormat, createFile, limits);
+  const keys = new KeySorter(entryFormat, space);
   const recent = new TopList<string>(valuesMax);
   try {
     for await (const kv of history.read(range, revision, { keysOnly: true })) {

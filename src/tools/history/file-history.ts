@@ -2,8 +2,7 @@
 import { asBuffer, emptyBytes } from "../../base/bytes.ts";
 import { runToCompletion } from "../../base/steps.ts";
 import { compactRevision, newestRevision, scanBucket } from "../../offline/inspect/database.ts";
-import { type Keyed, KeySorter, type RecordFormat, type SortLimits } from "../../offline/inspect/key-sorter.ts";
-import type { TemporaryFiles } from "../../offline/inspect/temporary-files.ts";
+import { type Keyed, KeySorter, type RecordFormat, type SortSpace } from "../../offline/inspect/key-sorter.ts";
 import { buckets } from "../../storage/backend/bucket.ts";
 import { decodeRowKey, encodeRowKey } from "../../storage/backend/row-key.ts";
 import type { Tx } from "../../storage/bbolt/tx.ts";
@@ -40,11 +39,6 @@ const keyRowFormat: RecordFormat<KeyRow> = {
   }),
 };
 
-export interface SortSpace {
-  readonly createFile: TemporaryFiles;
-  readonly limits?: SortLimits;
-}
-
 export class FileHistory implements History {
   readonly oldest: bigint;
   readonly newest: bigint;
@@ -62,7 +56,7 @@ export class FileHistory implements History {
   }
 
   async *read(range: KeyRange, revision: bigint, { filter, keysOnly }: ReadOptions = {}): AsyncIterable<KeyValue> {
-    const rows = new KeySorter(keyRowFormat, this.#space.createFile, this.#space.limits);
+    const rows = new KeySorter(keyRowFormat, this.#space);
     try {
       this.#scan(range, 0n, revision, (pair, { main, sub, tombstone }) => {
         if (filter?.(pair.key) === false) return;

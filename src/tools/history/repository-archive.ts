@@ -4,12 +4,13 @@
  * cluster's keys, or to those of the newer backup that was read before it.
  */
 import { isClientError } from "../../client/client-error.ts";
+import type { SortSpace } from "../../offline/inspect/key-sorter.ts";
 import { unlinkedFiles } from "../../offline/inspect/temporary-files.ts";
 import { planRestore } from "../../offline/restore/restore-plan.ts";
 import { reasons } from "../../wire/errors.ts";
 import { BackupDatabase, type BackupDatabaseOptions } from "./backup-database.ts";
 import { type Checkpoint, leadsTo, readCheckpoint } from "./checkpoint.ts";
-import { FileHistory, type SortSpace } from "./file-history.ts";
+import { FileHistory } from "./file-history.ts";
 import { type Archive, type History, type KeyRange, prefixRange } from "./history.ts";
 import { findForks, type Fork, listSpans, type Span, type Spans } from "./spans.ts";
 

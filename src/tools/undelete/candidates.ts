@@ -37,16 +37,19 @@ const none: ReadonlySet<string> = new Set();
 export async function readCandidates(scope: Scope, choice: Choice, sources: Sources): Promise<Candidate[]> {
   const { range, filter, etcdPrefix } = scope;
   const { cluster } = sources;
-  const createRevisions = new Map<string, bigint>();
-  for await (const kv of cluster.read(range, cluster.newest, { filter, keysOnly: true })) {
-    createRevisions.set(keyText(kv.key), kv.createRevision);
-  }
+  const present = new PresentKeys(
+    cluster.read(range, cluster.newest, { filter, keysOnly: true }),
+    choice.laterRevisions,
+  );
   const candidates = new Map<string, Omit<Candidate, "isUnrelated">>();
   let bytes = 0;
-  const add = ({ key: storedKey, value, createRevision, modRevision, lease }: KeyValue): void => {
+  const add = (
+    { key: storedKey, value, createRevision, modRevision, lease }: KeyValue,
+    createdNow: bigint | undefined,
+  ): void => {
     const key = keyText(storedKey);
-    if (createRevisions.get(key) === createRevision) return;
-    const isDeleted = !createRevisions.has(key);
+    if (createdNow === createRevision) return;
+    const isDeleted = createdNow === undefined;
     if (isDeleted) bytes += value.length - (candidates.get(key)?.value?.length ?? 0);
     if (bytes > valueBytesMax || candidates.size >= deletedKeysMax) {
       throw new Error(
@@ -64,11 +67,39 @@ export async function readCandidates(scope: Scope, choice: Choice, sources: Sour
       pinnedUids: isDeleted && inspected !== undefined ? pinnedUids(value, inspected.object) : none,
     });
   };
-  for await (const kv of choice.history.read(range, choice.revision, { filter })) add(kv);
-  await visitVersions(scope, choice.laterRevisions, sources, add);
+  for await (const kv of choice.history.read(range, choice.revision, { filter }))
+    add(kv, await present.seek(keyText(kv.key)));
+  if (choice.laterRevisions.size > 0) await present.seek(undefined);
+  await visitVersions(scope, choice.laterRevisions, sources, (kv) => add(kv, present.retained.get(keyText(kv.key))));
   const sorted = [...candidates.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
   const unrelated = unrelatedKeys(sorted, choice);
   return sorted.map((candidate) => ({ ...candidate, isUnrelated: unrelated.has(candidate.key) }));
+}
+
+/** Reads the create revisions of the cluster's keys in step with another sorted list. */
+class PresentKeys {
+  /** The create revisions of the wanted keys that were passed. */
+  readonly retained = new Map<string, bigint>();
+  readonly #rest: AsyncIterator<KeyValue>;
+  readonly #wanted: ReadonlyMap<string, unknown>;
+  #key: string | undefined = "";
+  #createRevision = 0n;
+
+  constructor(keys: AsyncIterable<KeyValue>, wanted: ReadonlyMap<string, unknown>) {
+    this.#rest = keys[Symbol.asyncIterator]();
+    this.#wanted = wanted;
+  }
+
+  /** @param key - ascending; undefined is the end. @returns its create revision, if it exists. */
+  async seek(key: string | undefined): Promise<bigint | undefined> {
+    while (this.#key !== undefined && (key === undefined || this.#key < key)) {
+      const next = await this.#rest.next();
+      this.#key = next.done === true ? undefined : keyText(next.value.key);
+      if (next.done !== true) this.#createRevision = next.value.createRevision;
+      if (this.#key !== undefined && this.#wanted.has(this.#key)) this.retained.set(this.#key, this.#createRevision);
+    }
+    return key !== undefined && key === this.#key ? this.#createRevision : undefined;
+  }
 }
 
 /** The last visit of each key is with its version at the wanted revision. Each backup is read once, whatever the number of keys. */

@@ -1,7 +1,13 @@
-/** Reduces the history of a scope to the incarnations of its keys, and the writes between their deletions. No values are kept. */
+/**
+ * Reduces the history of a scope to the incarnations of its keys, and the writes between their deletions. No values are kept, and
+ * only the keys that change are in memory.
+ */
+import { runToCompletion } from "../../base/steps.ts";
+import type { KeySorter, SortSpace } from "../../offline/inspect/key-sorter.ts";
 import type { KeyValue } from "../../wire/gen/mvccpb/kv.ts";
 import type { History } from "../history/history.ts";
 import { parseRegistryKey } from "../kubernetes/registry-key.ts";
+import { type KeyVersion, keyVersions } from "./key-versions.ts";
 import { isDisposable } from "./object-facts.ts";
 import { keyText, type Scope } from "./scope.ts";
 import { describeVersion, type Version } from "./version.ts";
@@ -25,7 +31,7 @@ export interface Incarnation {
 export interface ChangeLog {
   readonly oldest: bigint;
   readonly newest: bigint;
-  /** The incarnations of one key are in order. */
+  /** Of the keys that change or are terminating, and of the Namespace. The incarnations of one key are in order. */
   readonly incarnations: readonly Incarnation[];
   /** The revisions of writes by users and applications, ascending. Of those between two deletions only the last is kept. */
   readonly writes: readonly bigint[];
@@ -35,54 +41,104 @@ export interface ChangeLog {
   readonly clusterScoped: readonly { readonly revision: bigint; readonly key: string }[];
 }
 
-/** @param oldest - a revision of the history at which the log begins. */
-export async function readChangeLog(history: History, scope: Scope, oldest = history.oldest): Promise<ChangeLog> {
-  const { range, filter, etcdPrefix } = scope;
-  const { newest } = history;
-  const ended: Incarnation[] = [];
-  const existing = new Map<string, Incarnation>();
-  const writes: bigint[] = [];
-  const clusterScoped: { revision: bigint; key: string }[] = [];
-  let lastDeletion = 0n;
+/** The other keys of a log, which have one version throughout. A join needs them to find what changed in a gap. */
+export type UnchangedKeys = KeySorter<KeyVersion>;
 
-  const put = (kv: KeyValue): void => {
-    const key = keyText(kv.key);
-    const version = describeVersion(key, kv, etcdPrefix);
-    const previous = existing.get(key);
-    const next = previous === undefined ? begin(key, kv, version, oldest) : update(previous, version);
-    existing.set(key, next);
-    if (version.revision <= oldest) return;
-    if (next.mark?.revision === version.revision) lastDeletion = version.revision;
-    if (!isWrite(previous?.last, version)) return;
-    if ((writes.at(-1) ?? 0n) > lastDeletion) writes.pop();
-    writes.push(version.revision);
-  };
-
-  for await (const kv of history.read(range, oldest, { filter })) put(kv);
-  await history.replay(range, oldest, newest, ({ key: bytes, revision, kv }) => {
-    const isInScope = filter?.(bytes) !== false;
-    if (kv !== undefined) return isInScope ? put(kv) : undefined;
-    const key = keyText(bytes);
-    const incarnation = existing.get(key);
-    if (incarnation !== undefined) {
-      ended.push({ ...incarnation, deleted: revision });
-      existing.delete(key);
-      lastDeletion = revision;
-    } else if (!isInScope) {
-      const location = parseRegistryKey(key, etcdPrefix);
-      const isRelevant = location?.namespace === "" && location.resource !== "namespaces" && !isDisposable(location);
-      if (isRelevant) clusterScoped.push({ revision, key });
-    }
-  });
-  return { oldest, newest, incarnations: [...ended, ...existing.values()], writes, gaps: [], clusterScoped };
+export interface LogOptions {
+  readonly space: SortSpace;
+  /** A revision of the history at which the log begins. */
+  readonly oldest?: bigint;
+  /** Empty. Without it, the values of unchanged keys are not examined, and the terminating ones among them are left out. */
+  readonly unchanged?: UnchangedKeys | undefined;
 }
 
-function begin(key: string, { createRevision }: KeyValue, version: Version, oldest: bigint): Incarnation {
+/** Sorts changes in the order of their arrival. */
+const numberLength = 8;
+
+export async function readChangeLog(history: History, scope: Scope, options: LogOptions): Promise<ChangeLog> {
+  const { range, filter, etcdPrefix } = scope;
+  const { space, oldest = history.oldest, unchanged } = options;
+  const { newest } = history;
+  const changedKeys = new Set([scope.namespace?.key]);
+  const clusterScoped: { revision: bigint; key: string }[] = [];
+  const versionOf = (key: string, kv: KeyValue): KeyVersion => ({
+    key,
+    created: kv.createRevision,
+    version: describeVersion(key, kv, etcdPrefix),
+  });
+  const reducer = new LogReducer(oldest);
+  const changes = keyVersions(space);
+  try {
+    let count = 0;
+    await history.replay(range, oldest, newest, ({ key: bytes, revision, kv }) => {
+      const key = keyText(bytes);
+      if (filter?.(bytes) !== false) {
+        const change = kv === undefined ? { created: revision, version: undefined } : versionOf(key, kv);
+        changes.addBlocking({ ...change, key: (count++).toString(36).padStart(numberLength, "0") + key });
+        changedKeys.add(key);
+      } else if (kv === undefined) {
+        const location = parseRegistryKey(key, etcdPrefix);
+        const isRelevant = location?.namespace === "" && location.resource !== "namespaces" && !isDisposable(location);
+        if (isRelevant) clusterScoped.push({ revision, key });
+      }
+    });
+    for await (const kv of history.read(range, oldest, { filter })) {
+      const key = keyText(kv.key);
+      if (!changedKeys.has(key) && unchanged === undefined) continue;
+      const initial = versionOf(key, kv);
+      if (changedKeys.has(key) || initial.version?.isTerminating === true) reducer.add(initial);
+      else unchanged?.addBlocking(initial);
+    }
+    changedKeys.clear();
+    for (const change of runToCompletion(changes.sorted()))
+      reducer.add({ ...change, key: change.key.slice(numberLength) });
+  } finally {
+    changes.close();
+  }
+  return { oldest, newest, incarnations: reducer.incarnations(), writes: reducer.writes, gaps: [], clusterScoped };
+}
+
+class LogReducer {
+  readonly writes: bigint[] = [];
+  readonly #oldest: bigint;
+  readonly #ended: Incarnation[] = [];
+  readonly #existing = new Map<string, Incarnation>();
+  #lastDeletion = 0n;
+
+  constructor(oldest: bigint) {
+    this.#oldest = oldest;
+  }
+
+  /** Takes the initial versions, and then the changes in order. */
+  add({ key, created, version }: KeyVersion): void {
+    const previous = this.#existing.get(key);
+    if (version === undefined) {
+      if (previous === undefined) return;
+      this.#ended.push({ ...previous, deleted: created });
+      this.#existing.delete(key);
+      this.#lastDeletion = created;
+      return;
+    }
+    const next = previous === undefined ? begin(key, created, version, this.#oldest) : update(previous, version);
+    this.#existing.set(key, next);
+    if (version.revision <= this.#oldest) return;
+    if (next.mark?.revision === version.revision) this.#lastDeletion = version.revision;
+    if (!isWrite(previous?.last, version)) return;
+    if ((this.writes.at(-1) ?? 0n) > this.#lastDeletion) this.writes.pop();
+    this.writes.push(version.revision);
+  }
+
+  incarnations(): Incarnation[] {
+    return [...this.#ended, ...this.#existing.values()];
+  }
+}
+
+function begin(key: string, created: bigint, version: Version, oldest: bigint): Incarnation {
   const { revision, isTerminating } = version;
   const isInitial = revision <= oldest;
   return {
     key,
-    created: createRevision,
+    created,
     initial: isInitial ? version : undefined,
     last: version,
     changed: isInitial ? oldest : revision,
@@ -109,8 +165,34 @@ function isWrite(previous: Version | undefined, version: Version): boolean {
   return !version.isRewritten && (!version.hasStatus || previous.content !== version.content);
 }
 
-/** Joins two logs. A deletion that began in a gap between them is placed at the first revision of the gap. */
-export function joinChangeLogs(older: ChangeLog, newer: ChangeLog): ChangeLog {
+type LogWithKeys = readonly [log: ChangeLog, unchanged: UnchangedKeys];
+
+/**
+ * Joins two logs. A deletion that began in a gap between them is placed at the first revision of the gap.
+ *
+ * @param unchanged - empty; receives the unchanged keys of the result.
+ */
+export function joinChangeLogs(older: LogWithKeys, newer: LogWithKeys, unchanged: UnchangedKeys): ChangeLog {
+  const [before, after] = [older, newer].map(([log, keys]) => {
+    const rest = runToCompletion(keys.sorted());
+    return { log, rest, next: rest.next().value, incarnations: [...log.incarnations] };
+  });
+  while (before.next !== undefined || after.next !== undefined) {
+    const [a, b] = [before.next, after.next];
+    if (a !== undefined && a.key === b?.key && a.created === b.created && a.version?.revision === b.version?.revision) {
+      unchanged.addBlocking(b);
+      for (const side of [before, after]) side.next = side.rest.next().value;
+      continue;
+    }
+    const side = a !== undefined && (b === undefined || a.key <= b.key) ? before : after;
+    const { key, created, version } = side.next!;
+    side.incarnations.push(begin(key, created, version!, side.log.oldest));
+    side.next = side.rest.next().value;
+  }
+  return join({ ...before.log, incarnations: before.incarnations }, { ...after.log, incarnations: after.incarnations });
+}
+
+function join(older: ChangeLog, newer: ChangeLog): ChangeLog {
   const first = older.newest + 1n;
   const open = new Map(older.incarnations.flatMap((each) => (each.deleted === undefined ? [[each.key, each]] : [])));
   let lastWriteInGap = 0n;
@@ -138,7 +220,9 @@ export function joinChangeLogs(older: ChangeLog, newer: ChangeLog): ChangeLog {
     newest: newer.newest,
     incarnations: [
       ...older.incarnations.filter(({ deleted }) => deleted !== undefined),
-      ...[...open.values()].map((vanished) => ({ ...vanished, deleted: first })),
+      ...[...open.values()]
+        .sort((a, b) => (a.key < b.key ? -1 : 1))
+        .map((vanished) => ({ ...vanished, deleted: first })),
       ...later,
     ],
     writes: [...older.writes, ...(lastWriteInGap > 0n ? [lastWriteInGap] : []), ...newer.writes],

@@ -1,7 +1,9 @@
 /** Chooses the revision whose keys an undelete restores, and the history that can read it. */
+import type { SortSpace } from "../../offline/inspect/key-sorter.ts";
 import { type Archive, type History, historyBefore } from "../history/history.ts";
-import { type ChangeLog, type Incarnation, joinChangeLogs, readChangeLog } from "./change-log.ts";
+import { type ChangeLog, type Incarnation, joinChangeLogs, readChangeLog, type UnchangedKeys } from "./change-log.ts";
 import { type Deletion, type Deletions, findDeletions } from "./deletions.ts";
+import { keyVersions } from "./key-versions.ts";
 import { findLastValues, type LastValues } from "./last-values.ts";
 import { type Extent, findExtent, laterOwnedKeys } from "./later-deletions.ts";
 import type { Scope } from "./scope.ts";
@@ -9,6 +11,7 @@ import type { Scope } from "./scope.ts";
 export interface Sources {
   readonly cluster: History;
   readonly archive: Archive | undefined;
+  readonly space: SortSpace;
 }
 
 export interface Choice extends LastValues, Extent {
@@ -36,12 +39,15 @@ export interface GivenRevision {
 
 /** @throws {Error} if neither the cluster nor the archive has the revision. */
 export async function givenRevision(scope: Scope, sources: Sources, given: GivenRevision): Promise<Choice> {
-  const { cluster, archive } = sources;
+  const { cluster, archive, space } = sources;
   const { revision } = given;
   const archived = given.history ?? (given.isOfArchive ? await archive?.historyUpTo(revision) : undefined);
   const history = archived?.newest === revision ? archived : await historyAt(revision, sources);
   const isInCluster = revision >= cluster.oldest && revision <= cluster.newest;
-  const log = await readChangeLog(cluster, scope, isInCluster ? revision : cluster.oldest);
+  // An object may have been terminating since before the log, and after the revision.
+  const unchanged = isInCluster ? undefined : keyVersions(space);
+  const options = { space, oldest: isInCluster ? revision : cluster.oldest, unchanged };
+  const log = await readChangeLog(cluster, scope, options).finally(() => unchanged?.close());
   currentNamespace(log, scope);
   const doubt = `Changes between revisions ${revision} and ${cluster.oldest} were not read, so keys may have had later values.`;
   return {
@@ -65,24 +71,8 @@ export async function givenRevision(scope: Scope, sources: Sources, given: Given
  */
 export async function chooseRevision(scope: Scope, sources: Sources): Promise<Choice> {
   const { namespace } = scope;
-  const { cluster, archive } = sources;
-  let log = await readChangeLog(cluster, scope);
-  const current = currentNamespace(log, scope);
-  const latestOf = ({ counted }: Deletions): Deletion | undefined => {
-    const mustBeNamespace = namespace !== undefined && current === undefined && log.oldest > 1n;
-    return mustBeNamespace ? counted.findLast(({ isNamespace }) => isNamespace) : counted.at(-1);
-  };
-  let found = findDeletions(log, namespace?.key);
-  /** A revision before which the deletion may have begun. */
-  let unboundedAt = 0n;
-  while (archive !== undefined && needsOlderHistory(latestOf(found), found)) {
-    const older = await historyBefore(archive, log.oldest);
-    if (older === undefined) break;
-    if (latestOf(found)?.start === "uncertain") unboundedAt = log.oldest;
-    log = joinChangeLogs(await readChangeLog(older, scope), log);
-    found = findDeletions(log, namespace?.key);
-  }
-  const deletion = latestOf(found);
+  const { archive } = sources;
+  const { log, found, deletion, unboundedAt } = await findLatestDeletion(scope, sources);
   const compacted = `history before revision ${log.oldest} is ${absence(archive)}`;
   if (deletion === undefined) {
     const what =
@@ -117,6 +107,44 @@ export async function chooseRevision(scope: Scope, sources: Sources): Promise<Ch
     laterOwned: laterOwnedKeys(log, deletion),
     clusterScoped: deletion.isNamespace ? during.map(({ key }) => key) : [],
   };
+}
+
+interface Search {
+  readonly log: ChangeLog;
+  readonly found: Deletions;
+  readonly deletion: Deletion | undefined;
+  /** A revision before which the deletion may have begun. */
+  readonly unboundedAt: bigint;
+}
+
+async function findLatestDeletion(scope: Scope, { cluster, archive, space }: Sources): Promise<Search> {
+  const { namespace } = scope;
+  /** The unchanged keys of `log`, then those of a join in progress. */
+  const keys: UnchangedKeys[] = archive === undefined ? [] : [keyVersions(space)];
+  try {
+    let log = await readChangeLog(cluster, scope, { space, unchanged: keys.at(0) });
+    const current = currentNamespace(log, scope);
+    const latestOf = ({ counted }: Deletions): Deletion | undefined => {
+      const mustBeNamespace = namespace !== undefined && current === undefined && log.oldest > 1n;
+      return mustBeNamespace ? counted.findLast(({ isNamespace }) => isNamespace) : counted.at(-1);
+    };
+    let found = findDeletions(log, namespace?.key);
+    let unboundedAt = 0n;
+    while (archive !== undefined && needsOlderHistory(latestOf(found), found)) {
+      const older = await historyBefore(archive, log.oldest);
+      if (older === undefined) break;
+      if (latestOf(found)?.start === "uncertain") unboundedAt = log.oldest;
+      keys.push(keyVersions(space), keyVersions(space));
+      const [ofNewer, ofOlder, ofBoth] = keys;
+      const olderLog = await readChangeLog(older, scope, { space, unchanged: ofOlder });
+      log = joinChangeLogs([olderLog, ofOlder], [log, ofNewer], ofBoth);
+      for (const each of keys.splice(0, 2)) each.close();
+      found = findDeletions(log, namespace?.key);
+    }
+    return { log, found, deletion: latestOf(found), unboundedAt };
+  } finally {
+    for (const each of keys) each.close();
+  }
 }
 
 function absence(archive: Archive | undefined): string {

@@ -1,11 +1,17 @@
 /** The steps of an undelete: select the keys, plan, and write. */
 import type { Client } from "../../client/tools/client.ts";
 import { ClusterHistory } from "../history/cluster-history.ts";
-import type { Archive } from "../history/history.ts";
 import { needsControllerRestart, type Warning, warningsOf } from "./advice.ts";
 import { type Batches, makeBatches } from "./batches.ts";
 import { type Candidate, readCandidates } from "./candidates.ts";
-import { type Choice, chooseRevision, type GivenRevision, givenRevision, terminating } from "./choose-revision.ts";
+import {
+  type Choice,
+  chooseRevision,
+  type GivenRevision,
+  givenRevision,
+  type Sources,
+  terminating,
+} from "./choose-revision.ts";
 import { type LiveState, readLiveState } from "./live-state.ts";
 import { makePlan, type Plan, type Skipped } from "./plan.ts";
 import type { Scope } from "./scope.ts";
@@ -41,11 +47,10 @@ export type UndeleteOptions = Omit<WriteOptions, "salt">;
 /** @param given - undefined selects the latest deletion. @throws {Error} with advice. */
 export async function selectKeys(
   scope: Scope,
-  cluster: ClusterHistory,
-  archive: Archive | undefined,
+  sources: Sources & { readonly cluster: ClusterHistory },
   given: GivenRevision | undefined,
 ): Promise<Selection> {
-  const sources = { cluster, archive };
+  const { cluster, archive } = sources;
   const choice = await (given === undefined ? chooseRevision(scope, sources) : givenRevision(scope, sources, given));
   const candidates = await readCandidates(scope, choice, sources);
   return {
@@ -78,10 +83,10 @@ export async function carryOut(
   client: Client,
   proposal: Proposal,
   options: UndeleteOptions,
-  { isStale }: { readonly isStale: boolean },
+  { isStale, onWritten }: { readonly isStale: boolean; readonly onWritten?: (keys: number) => void },
 ): Promise<Outcome> {
   const live = isStale ? await readLive(client, proposal, options) : proposal.live;
-  const writer = new Writer(client, live, { ...options, salt: proposal.salt });
+  const writer = new Writer(client, live, { ...options, salt: proposal.salt }, onWritten);
   const planned = new Set(proposal.plan.restored);
   // Existing keys are included because they identify the owners that an earlier run restored.
   const confirmed = proposal.candidates.filter(

@@ -43,11 +43,14 @@ export class Writer {
   readonly #live: LiveState;
   readonly #options: WriteOptions;
   readonly #oversized = new Set<string>();
+  readonly #onWritten: ((keys: number) => void) | undefined;
   #limits: Limits;
   #conflicts = 0;
   #hasAwaitedAllocations = false;
 
-  constructor(client: Client, live: LiveState, options: WriteOptions) {
+  /** @param onWritten - reports the keys that were written so far. */
+  constructor(client: Client, live: LiveState, options: WriteOptions, onWritten?: (keys: number) => void) {
+    this.#onWritten = onWritten;
     this.#client = client;
     this.#live = live;
     this.#options = options;
@@ -131,6 +134,7 @@ export class Writer {
     const isWritten =
       stored.length === puts.length && stored.every(({ value }, at) => equalBytes(value, puts[at].value));
     if (isWritten) for (const candidate of batch) this.written.add(candidate);
+    this.#onWritten?.(this.written.size);
     return isWritten;
   }
 

@@ -1,7 +1,10 @@
 /** The steps of `quorate undelete`: choose a revision, plan, confirm, write. */
+import { tmpdir } from "node:os";
 import { messageOf } from "../../../base/errors.ts";
 import { parseUserTime } from "../../../base/user-time.ts";
 import type { Client } from "../../../client/tools/client.ts";
+import { NodeDisk } from "../../../platform/node/disk.ts";
+import { mute } from "../../../platform/quiet-logger.ts";
 import { ClusterHistory, isCompacted } from "../../../tools/history/cluster-history.ts";
 import { jsonText } from "../../../tools/kubernetes/json.ts";
 import { normalizeEtcdPrefix } from "../../../tools/kubernetes/registry-key.ts";
@@ -19,6 +22,7 @@ import { openContext } from "../../etcdctl/connect.ts";
 import { bytesOf } from "../../shared/argument-bytes.ts";
 import type { Invocation } from "../../shared/command.ts";
 import { badArguments } from "../../shared/failure.ts";
+import { temporaryFilesIn } from "../../shared/snapshot-database.ts";
 import type { Terminal } from "../../shared/terminal.ts";
 import { counted, wantsJson } from "../get/value-flags.ts";
 import { withArchive } from "../history/archive.ts";
@@ -53,7 +57,8 @@ export async function runUndelete(invocation: Invocation): Promise<void> {
   }
 
   terminal.flush();
-  const outcome = await carryOut(client, proposal, options, { isStale: !flags.bool("yes") });
+  const onWritten = (keys: number): void => terminal.progress?.show(keys, plan.restored.length);
+  const outcome = await carryOut(client, proposal, options, { isStale: !flags.bool("yes"), onWritten });
   const { written, failure } = outcome;
   if (isJson) terminal.output.write(`${jsonText(reportJson(proposal, outcome))}\n`);
   else if (failure === undefined) terminal.output.write(outcomeText(proposal, outcome));
@@ -100,6 +105,7 @@ async function select(
 ): Promise<Selection> {
   const { flags } = invocation;
   const timeMs = timeOf(invocation);
+  const space = { createFile: temporaryFilesIn(new NodeDisk(mute), [tmpdir()]) };
   for (let attempt = 1; ; attempt++) {
     const cluster = await openCluster();
     try {
@@ -111,7 +117,11 @@ async function select(
           const history = timeMs === undefined ? undefined : await archive?.historyAtTime(timeMs);
           const revision = history?.newest ?? flags.integer("rev");
           const isOfArchive = flags.changed("timeline") || flags.changed("cluster-id");
-          return selectKeys(scope, cluster, archive, revision > 0n ? { revision, isOfArchive, history } : undefined);
+          return selectKeys(
+            scope,
+            { cluster, archive, space },
+            revision > 0n ? { revision, isOfArchive, history } : undefined,
+          );
         },
       );
     } catch (error) {
