@@ -6,10 +6,14 @@ export interface Version {
   readonly patch: number;
 }
 
-/** The etcd release that a member reports unless a newer one is required. */
-export const defaultVersion: Version = { major: 3, minor: 6, patch: 18 };
-/** The newest etcd release whose behaviour and formats quorate implements. */
-export const newestVersion: Version = { major: 3, minor: 7, patch: 5 };
+/** To select a behavior, compare with a named release: `defaultVersion` and `newestVersion` will move. */
+export const v36: Version = { major: 3, minor: 6, patch: 18 };
+export const v37: Version = { major: 3, minor: 7, patch: 5 };
+/** The etcd releases whose behavior and formats quorate implements, oldest first. */
+export const releases: readonly Version[] = [v36, v37];
+/** The release that a member reports unless a newer one is required. */
+export const defaultVersion = v36;
+export const newestVersion = releases[releases.length - 1];
 /** What `--version` prints. Scripts use it to decide which flags and methods exist. */
 export const etcdVersion = formatVersion(defaultVersion);
 export const apiVersion = formatMinor(defaultVersion);
@@ -44,12 +48,14 @@ export function toMinor(version: Version): Version {
 
 /** Whether `version` selects etcd 3.7's behaviour where it differs from 3.6's. */
 export function isV37OrLater(version: Version | undefined): boolean {
-  return version !== undefined && isOlderMinor(defaultVersion, version);
+  return version !== undefined && !isOlderMinor(version, v37);
 }
 
-/** The etcd release that a member reports when it must support all of these versions. */
+/** The oldest release that supports all of these versions, or else the newest. */
 export function releaseFor(required: readonly (Version | undefined)[]): Version {
-  return required.some(isV37OrLater) ? newestVersion : defaultVersion;
+  const supportsAll = (release: Version): boolean =>
+    required.every((version) => version === undefined || !isOlderMinor(release, version));
+  return releases.find(supportsAll) ?? newestVersion;
 }
 
 /** True when `version` is older than `other` by at least one minor. */

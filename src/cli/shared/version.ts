@@ -1,4 +1,4 @@
-import { isOlderMinor, parseVersion } from "../../membership/version.ts";
+import { isV37OrLater, parseVersion } from "../../membership/version.ts";
 
 export { apiVersion, etcdVersion } from "../../membership/version.ts";
 
@@ -7,6 +7,5 @@ export { apiVersion, etcdVersion } from "../../membership/version.ts";
  * later.
  */
 export function usesV37Style(storageVersion: string): boolean {
-  const version = parseVersion(storageVersion);
-  return version !== undefined && !isOlderMinor(version, { major: 3, minor: 7, patch: 0 });
+  return isV37OrLater(parseVersion(storageVersion));
 }

@@ -6,7 +6,7 @@
 import { totalmem } from "node:os";
 import { messageOf } from "../../base/errors.ts";
 import { type NamedUrls, parseUrlsMap } from "../../membership/peer-urls.ts";
-import { newestVersion, toMinor, defaultVersion } from "../../membership/version.ts";
+import { toMinor, v36, v37 } from "../../membership/version.ts";
 import type { AutoCompaction, MemberConfig } from "../../server/contract/config.ts";
 import { memberConfig } from "../../server/contract/config.ts";
 import { memoryBudget } from "../../server/contract/memory-budget.ts";
@@ -248,7 +248,7 @@ function toMemberConfig(values: FlagValues, gates: GateValues, memoryLimit: Memo
     compactHashCheckTimeMs: gates.CompactHashCheck ? values["compact-hash-check-time"] : 0,
     downgradeCheckTimeMs: values["downgrade-check-time"],
     promotesOnRequest: values["quorate-auto-promote"] || values["quorate-repair"] || values["quorate-auto-join"],
-    requestedVersion: toMinor(values["quorate-etcd-version"] === "3.7" ? newestVersion : defaultVersion),
+    requestedVersion: toMinor({ "3.6": v36, "3.7": v37 }[values["quorate-etcd-version"]]),
   });
 }
 

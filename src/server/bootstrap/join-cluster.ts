@@ -16,7 +16,7 @@ import {
   newestVersion,
   parseVersion,
   toMinor,
-  defaultVersion,
+  v36,
   type Version,
 } from "../../membership/version.ts";
 import type { ClusterMembers, PeerClient } from "../../peer/client.ts";
@@ -209,7 +209,7 @@ async function allowedRange(
   peers: readonly ClusterMember[],
 ): Promise<{ lowest: Version; highest: Version }> {
   const isDowngraded = await isDowngrading(context, peers);
-  return { lowest: isDowngraded ? toMinor(defaultVersion) : minClusterVersion, highest: toMinor(newestVersion) };
+  return { lowest: isDowngraded ? toMinor(v36) : minClusterVersion, highest: toMinor(newestVersion) };
 }
 
 function isDowngrading({ config, client, log }: JoinContext, peers: readonly ClusterMember[]): Promise<boolean> {

@@ -11,7 +11,7 @@
  * quorate members do not follow each other's versions. Otherwise two members would keep each other at a version
  * forever, and an upgrade would complete with the first upgraded member instead of the last.
  */
-import { isOlderMinor, releaseFor, defaultVersion, type Version } from "../../membership/version.ts";
+import { isOlderMinor, releaseFor, v36, type Version } from "../../membership/version.ts";
 import type { Membership } from "../../membership/membership.ts";
 
 export interface OwnVersionParts {
@@ -58,6 +58,6 @@ export class OwnVersion {
   get blocksDowngrade(): boolean {
     const { requested, membership } = this.#parts;
     const { clusterVersion = requested, downgrade } = membership;
-    return downgrade.enabled && isOlderMinor(defaultVersion, requested) && isOlderMinor(clusterVersion, requested);
+    return downgrade.enabled && isOlderMinor(v36, requested) && isOlderMinor(clusterVersion, requested);
   }
 }

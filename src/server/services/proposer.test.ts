@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import { outcomeOf, type ServedCluster, startServedCluster } from "../../../test/support/served-cluster.ts";
 import { AlarmType } from "../../alarm/alarm-store.ts";
 import { type Method, methods } from "../../client/methods.ts";
-import { formatMinor, newestVersion, defaultVersion } from "../../membership/version.ts";
+import { formatMinor, releases } from "../../membership/version.ts";
 import { ClusterVersionSetRequest } from "../../wire/gen/membershippb/membership.ts";
 import { noCall } from "../contract/member.ts";
 
@@ -47,7 +47,7 @@ async function enableAuth({ cluster, leader }: ServedCluster): Promise<{ root: s
   return { root: login("root"), user: login("user") };
 }
 
-describe.each([defaultVersion, newestVersion].map((version) => [formatMinor(version), version] as const))(
+describe.each(releases.map((version) => [formatMinor(version), version] as const))(
   "at cluster version %s",
   (_, minimumVersion) => {
     test("a lagging follower accepts a transaction that needs what the leader has acknowledged", async () => {

@@ -4,18 +4,17 @@
  */
 import {
   compareVersions,
-  defaultVersion,
   formatVersion,
   isOlderMinor,
-  newestVersion,
   parseVersion,
+  releases,
   type Version,
 } from "../../../membership/version.ts";
 import type { MemberSummary } from "../../../tools/diagnosis/types.ts";
 import type { Finding } from "./finding.ts";
 
 /** One for each supported minor version, oldest first. */
-const newestPatches: readonly Version[] = [{ major: 3, minor: 5, patch: 37 }, defaultVersion, newestVersion];
+const newestPatches: readonly Version[] = [{ major: 3, minor: 5, patch: 37 }, ...releases];
 
 /** An earlier quorate release reports an earlier patch release too, but does not need this step. */
 export function checkPatchRelease(member: Pick<MemberSummary, "name" | "product" | "version">): Finding[] {
