@@ -6,7 +6,7 @@ import { formatId, memberToJson, type ClusterMember } from "../membership/member
 import type { Logger } from "../platform/logger.ts";
 import type { Slicer } from "../platform/slicer.ts";
 import { EtcdError } from "../wire/errors.ts";
-import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from "../wire/gen/etcdserverpb/rpc.ts";
+import { LeaseKeepAliveRequest, LeaseKeepAliveResponse, ResponseHeader } from "../wire/gen/etcdserverpb/rpc.ts";
 import { LeaseInternalRequest } from "../wire/gen/leasepb/lease.ts";
 import { encodeInternalTimeToLive } from "../wire/lease-time-to-live.ts";
 import { decodeRequest } from "../wire/wire-error.ts";
@@ -225,7 +225,7 @@ const timeToLive: LeaseHandler = (services, body) => {
   const ID = request?.ID ?? 0n;
   return services.leaseTimeToLive(ID, request?.keys === true).then((lease) => {
     // etcd sends an empty header.
-    const header = { clusterId: 0n, memberId: 0n, revision: 0n, raftTerm: 0n };
+    const header = ResponseHeader.create();
     const response = {
       header,
       ID,

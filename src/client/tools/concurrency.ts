@@ -1,6 +1,6 @@
 /** Sessions, locks and elections for etcdctl. They follow clientv3's `concurrency` package; see lock-recipe.ts. */
 import { emptyBytes } from "../../base/bytes.ts";
-import { DeleteRangeRequest, type RangeResponse, type ResponseHeader } from "../../wire/gen/etcdserverpb/rpc.ts";
+import { DeleteRangeRequest, type RangeResponse, ResponseHeader } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { Event_EventType, type KeyValue } from "../../wire/gen/mvccpb/kv.ts";
 import {
   contenderKey,
@@ -148,7 +148,7 @@ export class Election {
     signal.addEventListener("abort", () => watches.close());
     while (!signal.aborted) {
       const found = await client.call(methods.range, holderQuery(this.#queue), { signal });
-      const header = found.header ?? { clusterId: 0n, memberId: 0n, revision: 0n, raftTerm: 0n };
+      const header = found.header ?? ResponseHeader.create();
       let leader = found.kvs[0];
       let revision = header.revision;
       if (leader === undefined) {

@@ -8,7 +8,7 @@
  */
 import { emptyBytes } from "../../base/bytes.ts";
 import type { GrpcError } from "../../grpc/status.ts";
-import { WatchResponse, type ResponseHeader } from "../../wire/gen/etcdserverpb/rpc.ts";
+import { ResponseHeader, WatchResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { type Event, Event_EventType } from "../../wire/gen/mvccpb/kv.ts";
 import type { KeyRange } from "./key-range.ts";
 import { callerKey, type Caller } from "./upstream.ts";
@@ -211,7 +211,7 @@ function eventsFor({ wantsPrevious, dropsPuts, dropsDeletes }: Receiver, events:
   return delivered.length === 0 ? emptyBytes : WatchResponse.encode({ ...emptyResponse, events: delivered }).finish();
 }
 
-const emptyHeader: ResponseHeader = { clusterId: 0n, memberId: 0n, revision: 0n, raftTerm: 0n };
+const emptyHeader = ResponseHeader.create();
 
 /** A response with all fields at their defaults. */
 export const emptyResponse: WatchResponse = {
