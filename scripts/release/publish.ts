@@ -48,7 +48,10 @@ function imageDestination(release: Release, arches: readonly string[], scratch: 
       const id = lookUp([...buildah, "pull", "--quiet", `docker://${name}`], notInRegistry);
       if (id === undefined) return false;
       const format = `--format={{index .OCIv1.Config.Labels "${commitAnnotation}"}}`;
-      expectSame(name, run([...buildah, "inspect", "--type=image", format, id]), release.commit);
+      const commit = run([...buildah, "inspect", "--type=image", format, id]);
+      // Only root or buildah can delete the image's files.
+      run([...buildah, "rmi", id]);
+      expectSame(name, commit, release.commit);
       return true;
     },
     publish() {

@@ -16,6 +16,10 @@ import { lacksRoot } from "./shell.ts";
 
 const tag = `v${version}`;
 
+/** The workflow does not publish as root. */
+const nobody = 65_534;
+const asOrdinaryUser = ["setpriv", `--reuid=${nobody}`, `--regid=${nobody}`, "--clear-groups"];
+
 /** Keeps the release in $HOME/is-draft. Its first upload fails, and leaves a draft. */
 const gh = `#!/bin/sh
 cd "$HOME"
@@ -84,10 +88,13 @@ test.skipIf(lacksRoot)("a publication resumes after each failure, and never repl
   const bash = (script: string) =>
     execFileSync("bash", ["-ec", script], { cwd: repository.folder, env, stdio: "pipe" });
   bash(writeFiles);
-  const publish = (overrides = {}) => repository.script("main", ["publish", `--tag=${tag}`], { ...env, ...overrides });
+  bash(`git config --global safe.directory "$PWD" && chmod -R a+rX . && chown -R ${nobody}:${nobody} home release`);
+  const publish = (overrides = {}) =>
+    repository.script("main", ["publish", `--tag=${tag}`], { ...env, ...overrides }, asOrdinaryUser);
   const expectFailure = async (error: string | RegExp, published: string[], overrides = {}): Promise<void> => {
     const { code, stderr } = await publish(overrides);
     expect(stderr).toMatch(error);
+    expect(stderr).not.toContain("EACCES");
     expect(code).toBe(1);
     expect(registries.published).toEqual(published);
   };
@@ -115,7 +122,9 @@ test.skipIf(lacksRoot)("a publication resumes after each failure, and never repl
   registries.failing = undefined;
   await expectFailure("upload failed", all);
   expect(await publish()).toMatchObject({ code: 0, stderr: "" });
-  expect((await publish()).stdout.match(/^already published/gm)).toHaveLength(4);
+  const repeated = await publish();
+  expect(repeated).toMatchObject({ code: 0, stderr: "" });
+  expect(repeated.stdout.match(/^already published/gm)).toHaveLength(4);
   expect(registries.published).toEqual(all);
 
   const manifests = ["amd64", "arm64"].map((architecture) => ({ platform: { architecture, os: "linux" } }));

@@ -44,10 +44,15 @@ export class Repository implements Disposable {
     writeFileSync(join(this.folder, path), text);
   }
 
-  /** Runs a file of scripts/release on this repository. */
-  script(name: string, args: readonly string[], env: Record<string, string> = {}): Promise<RunResult> {
-    const command = [join(root, "scripts/run-ts.mjs"), `scripts/release/${name}.ts`, ...args];
-    return runAsync(process.execPath, command, env, this.folder, 300_000);
+  /** Runs a file of scripts/release on this repository. @param wrapper - a command that runs its remaining arguments. */
+  script(
+    name: string,
+    args: readonly string[],
+    env: Record<string, string> = {},
+    wrapper: readonly string[] = [],
+  ): Promise<RunResult> {
+    const [program, ...command] = [...wrapper, process.execPath, join(root, "scripts/run-ts.mjs")];
+    return runAsync(program, [...command, `scripts/release/${name}.ts`, ...args], env, this.folder, 300_000);
   }
 
   [Symbol.dispose](): void {
