@@ -3,7 +3,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { chownSync, cpSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { parseAllDocuments, parseDocument } from "yaml";
+import { type Document, parseAllDocuments, parseDocument } from "yaml";
 import { type Command, run } from "./command.ts";
 import { commitAnnotation, imageName, type Release } from "./layout.ts";
 import { checkServes, printingPid } from "./serves.ts";
@@ -30,15 +30,23 @@ interface Resource {
 export function writeChart(release: Release, target: string, scratch: string): void {
   const folder = join(scratch, "chart");
   cpSync("deploy/helm/quorate", folder, { recursive: true });
-  const metadata = parseDocument(readFileSync(join(folder, "Chart.yaml"), "utf8"));
-  metadata.setIn(["annotations", commitAnnotation], release.commit);
-  metadata.set("sources", [release.repositoryUrl]);
-  writeFileSync(join(folder, "Chart.yaml"), metadata.toString());
+  editYaml(join(folder, "Chart.yaml"), (metadata) => {
+    metadata.setIn(["annotations", commitAnnotation], release.commit);
+    metadata.set("sources", [release.repositoryUrl]);
+  });
+  editYaml(join(folder, "values.yaml"), (values) => values.set("image", imageName(release)));
   const output = join(scratch, "packaged-chart");
   run(["helm", "package", folder, `--destination=${output}`]);
   // Helm's file has the name of the npm package.
   cpSync(join(output, `quorate-${release.version}.tgz`), target);
-  run(["helm", "lint", "--strict", target, `--set=image=${imageName(release)}`]);
+  run(["helm", "lint", "--strict", target]);
+}
+
+/** Keeps the file's comments. */
+function editYaml(path: string, edit: (document: Document) => void): void {
+  const document = parseDocument(readFileSync(path, "utf8"));
+  edit(document);
+  writeFileSync(path, document.toString());
 }
 
 /**
@@ -51,8 +59,7 @@ export async function checkChart(
   inImage: (...options: string[]) => Command,
   scratch: string,
 ): Promise<void> {
-  const values = [`--set=image=${imageName(release)}`, "--set=replicas=1"];
-  const rendered = run(["helm", "template", "db", chart, "--namespace=default", ...values]);
+  const rendered = run(["helm", "template", "db", chart, "--namespace=default", "--set=replicas=1"]);
   const resources = parseAllDocuments(rendered).map((document) => document.toJS() as Resource | null);
   const find = (kind: string, name: string): Resource => {
     const found = resources.find((each) => each?.kind === kind && each.metadata.name === name);

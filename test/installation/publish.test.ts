@@ -5,16 +5,19 @@ import { chmodSync, existsSync, readFileSync } from "node:fs";
 import { createServer } from "node:https";
 import type { AddressInfo } from "node:net";
 import { delimiter, join } from "node:path";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { writeChart } from "../../scripts/release/chart.ts";
+import { describeRelease } from "../../scripts/release/layout.ts";
 import { imageTag } from "../../scripts/release/version.ts";
 import { quorateVersion as version } from "../../src/embed/version.ts";
 import { Repository, versionedPaths } from "../release/repository.ts";
 import { CertificateAuthority } from "../support/certificates.ts";
-import { root } from "../support/process.ts";
+import { removeFolder, root, temporaryFolder } from "../support/process.ts";
 import { Registries } from "./registries.ts";
 import { lacksRoot } from "./shell.ts";
 
 const tag = `v${version}`;
+const helmFolder = join(root, "node_modules/.cache/tools/helm/bin");
 
 /** The workflow does not publish as root. */
 const nobody = 65_534;
@@ -53,6 +56,22 @@ const writeFiles = `
   echo '{"name": "quorate", "version": "${version}"}' >package/package.json
   tar -czf "$title.tgz" package`;
 
+test.skipIf(lacksRoot)("the published chart names the published image by default", () => {
+  execFileSync("bash", [join(root, ".ci/install-tools"), "helm"], { stdio: "inherit" });
+  const scratch = temporaryFolder();
+  vi.stubEnv("PATH", [helmFolder, process.env["PATH"]].join(delimiter));
+  onTestFinished(() => {
+    vi.unstubAllEnvs();
+    removeFolder(scratch);
+  });
+  const chart = join(scratch, "chart.tgz");
+  writeChart(describeRelease(version, "0".repeat(40), "Owner/name", {}), chart, scratch);
+  const helm = (...args: string[]): string => execFileSync("helm", args, { encoding: "utf8" });
+  expect(helm("template", "db", chart)).toContain(`image: "ghcr.io/owner/name/etcd:${imageTag(version)}"`);
+  expect(helm("template", "db", chart, "--set=image=other")).toContain('image: "other"');
+  expect(helm("show", "values", chart)).toContain("# The manual is");
+});
+
 test.skipIf(lacksRoot)("a publication resumes after each failure, and never replaces what is published", async () => {
   execFileSync("bash", [join(root, ".ci/install-tools"), "buildah", "helm"], { stdio: "inherit" });
   using repository = new Repository(versionedPaths);
@@ -76,7 +95,7 @@ test.skipIf(lacksRoot)("a publication resumes after each failure, and never repl
   repository.write("home/.npmrc", `//${host}/:_authToken=token\ncafile=${authority.cert}\nupdate-notifier=false\n`);
   const env = {
     HOME: home,
-    PATH: [join(home, "bin"), join(root, "node_modules/.cache/tools/helm/bin"), process.env["PATH"]].join(delimiter),
+    PATH: [join(home, "bin"), helmFolder, process.env["PATH"]].join(delimiter),
     SSL_CERT_FILE: authority.cert,
     npm_config_registry: `https://${host}`,
     GITHUB_SERVER_URL: `https://${host}`,

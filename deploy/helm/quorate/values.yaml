@@ -7,7 +7,7 @@
 # Do not change it after the installation: another name is another cluster, with empty volumes.
 fullnameOverride: ""
 
-# Required: an image built from deploy/Dockerfile, with its tag or digest.
+# An image built from deploy/Dockerfile, with its tag or digest. Required, except in a published chart, which names its release's image.
 image: ""
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []
