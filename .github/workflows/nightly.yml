@@ -14,7 +14,7 @@ jobs:
     outputs:
       parts: ${{ steps.list.outputs.parts }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - id: list
@@ -37,7 +37,7 @@ jobs:
       matrix:
         parts: ${{ fromJSON(needs.list.outputs.parts) }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # The upgrade suite builds the previous release from its commit.
           fetch-depth: 0
@@ -49,7 +49,7 @@ jobs:
           steps: ${{ matrix.parts }}
       - name: Keep the simulator's failing plans and the suites' logs
         if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: failures-${{ strategy.job-index }}
           include-hidden-files: true

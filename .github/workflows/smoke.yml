@@ -28,15 +28,15 @@ jobs:
         # PowerShell would remove the `--` of `npm run`.
         shell: bash
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
           node-version: "26"
       - run: npm ci --ignore-scripts
       - if: ${{ inputs.artifact }}
-        uses: actions/download-artifact@v4
+        uses: actions/download-artifact@v8
         with:
           name: ${{ inputs.artifact }}
       - if: ${{ !inputs.artifact }}
