@@ -1,11 +1,11 @@
 // Fetches the third-party programs that tests and benchmarks use into the tool cache (tool-cache.mjs):
 //   3.4: only etcdctl, from Debian 12, with which operators still restore snapshots;
 //   3.5: Debian's etcd-server and etcd-client from the newest suite that has 3.5, unpacked but not installed;
-//   3.6 and 3.7: built from the Go modules with the local Go toolchain;
+//   3.6, 3.7 and the prerelease 3.8: built from the Go modules with the local Go toolchain;
 //   haproxy, sshd: unpacked from this system's Debian suite, together with any missing libraries.
-// Usage: node scripts/fetch-peers.mjs [--to FOLDER] [3.4] [3.5] [3.6] [3.7] [haproxy] [sshd]
-// The default is all of them, linked from node_modules/.cache/peers. --to copies them.
-// Result: etcdctl34; etcd35, etcdctl35 and etcdutl35, likewise for 36 and 37, haproxy and sshd. Exits with 1 if a requested etcd
+// Usage: node scripts/fetch-peers.mjs [--to FOLDER] [3.4] [3.5] [3.6] [3.7] [3.8] [haproxy] [sshd]
+// The default is all but 3.8, linked from node_modules/.cache/peers. --to copies them.
+// Result: etcdctl34; etcd35, etcdctl35 and etcdutl35, likewise for 36 to 38, haproxy and sshd. Exits with 1 if a requested etcd
 // is unavailable. Without haproxy or sshd, the tests that need them are skipped; that is an error only with CI=true.
 import { spawnSync } from "node:child_process";
 import {
@@ -32,9 +32,10 @@ const SERVERS = {
   sshd: { packages: ["openssh-server", "libnss-wrapper"], preload: "libnss_wrapper.so", versionFlag: "-V" },
 };
 
-const ALL = ["3.4", "3.5", "3.6", "3.7", ...Object.keys(SERVERS)];
+const DEFAULT = ["3.4", "3.5", "3.6", "3.7", ...Object.keys(SERVERS)];
+const ALL = [...DEFAULT, "3.8"];
 
-const MODULE_VERSIONS = { 3.6: "v3.6.18", 3.7: "v3.7.5" };
+const MODULE_VERSIONS = { 3.6: "v3.6.18", 3.7: "v3.7.5", 3.8: "v3.8.0-alpha.0" };
 
 /** The versions that come from Debian: the suites to search, in order, and the packages. */
 const DEBIAN = {
@@ -117,7 +118,10 @@ function fetchDebian(kind, target, work) {
 function buildModules(kind, target, work) {
   const packages = { etcd: "server", etcdctl: "etcdctl", etcdutl: "etcdutl" };
   const module = (name) => `go.etcd.io/etcd/${packages[name]}/v3`;
-  const requires = Object.keys(packages).map((name) => `\t${module(name)} ${MODULE_VERSIONS[kind]}`);
+  // The programs of 3.8.0-alpha.0 require the libraries of 3.7.0-beta.0, and would report that version.
+  const requires = [...Object.values(packages), "api", "client", "client/pkg", "pkg"].map(
+    (path) => `\tgo.etcd.io/etcd/${path}/v3 ${MODULE_VERSIONS[kind]}`,
+  );
   writeFileSync(join(work, "go.mod"), `module peers\n\ngo 1.24\n\nrequire (\n${requires.join("\n")}\n)\n`);
   // etcd's root module cannot be imported; its main function only calls the server module.
   mkdirSync(join(work, "etcd"));
@@ -189,10 +193,10 @@ function argumentsOf(argv) {
   const at = argv.indexOf("--to");
   const target = at >= 0 ? argv[at + 1] : join(root, "node_modules/.cache/peers");
   const kinds = argv.filter((value, index) => at < 0 || (index !== at && index !== at + 1));
-  const wanted = kinds.length > 0 ? kinds : ALL;
+  const wanted = kinds.length > 0 ? kinds : DEFAULT;
   const unknown = wanted.filter((kind) => !ALL.includes(kind));
   if (target === undefined || unknown.length > 0) {
-    console.error("usage: node scripts/fetch-peers.mjs [--to FOLDER] [3.4] [3.5] [3.6] [3.7] [haproxy] [sshd]");
+    console.error("usage: node scripts/fetch-peers.mjs [--to FOLDER] [3.4] [3.5] [3.6] [3.7] [3.8] [haproxy] [sshd]");
     process.exit(2);
   }
   return { target, wanted, provide: at >= 0 ? copy : link };
