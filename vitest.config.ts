@@ -68,11 +68,12 @@ const suites = [
   },
   {
     ...common,
-    ...sampled,
     name: "interop",
     maxWorkers: availableParallelism() + 2,
     include: ["test/interop/**/*.test.ts"],
+    exclude: [...sampled.exclude, "test/interop/prerelease/**"],
   },
+  { ...common, name: "prerelease", include: ["test/interop/prerelease/*.test.ts"] },
   {
     ...common,
     name: "runbooks",

@@ -7,10 +7,10 @@ import { methods } from "../../src/client/methods.ts";
 import { withClient } from "../support/client.ts";
 import { type ClusterMember, eventually, TestCluster } from "../support/cluster.ts";
 import { Writer } from "../support/writer.ts";
-import { upstreamEtcd, type Release, requireUpstreamEtcd } from "./upstream-etcd.ts";
+import { upstreamEtcd, type Prerelease, type Release, requireUpstreamEtcd } from "./upstream-etcd.ts";
 
 /** The implementation that a member runs: quorate or an upstream release. */
-export type Kind = "quorate" | Release;
+export type Kind = "quorate" | Release | Prerelease;
 
 export const commandOf = (kind: Kind): string | undefined =>
   kind === "quorate" ? undefined : requireUpstreamEtcd(kind).etcd;

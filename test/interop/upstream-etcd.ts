@@ -5,6 +5,8 @@
 import { externalProgram } from "../support/process.ts";
 
 export type Release = "3.5" | "3.6" | "3.7";
+/** Only the tests in `prerelease/` run it. */
+export type Prerelease = "3.8";
 
 export const releases: readonly Release[] = ["3.5", "3.6", "3.7"];
 
@@ -27,14 +29,14 @@ export function implementations(): readonly Implementation[] {
 }
 
 export interface UpstreamEtcd {
-  readonly release: Release;
+  readonly release: Release | Prerelease;
   readonly etcd: string;
   readonly etcdctl: string;
   readonly etcdutl: string;
 }
 
 /** Undefined if one of the binaries is missing. */
-export function upstreamEtcd(release: Release): UpstreamEtcd | undefined {
+export function upstreamEtcd(release: Release | Prerelease): UpstreamEtcd | undefined {
   const suffix = release.replace(".", "");
   const [etcd, etcdctl, etcdutl] = ["etcd", "etcdctl", "etcdutl"].map((name) => externalProgram(name + suffix));
   if (etcd === undefined || etcdctl === undefined || etcdutl === undefined) return undefined;
@@ -42,7 +44,7 @@ export function upstreamEtcd(release: Release): UpstreamEtcd | undefined {
 }
 
 /** The binaries of a release. @throws if they are missing, in which case the suite should have been skipped. */
-export function requireUpstreamEtcd(release: Release): UpstreamEtcd {
+export function requireUpstreamEtcd(release: Release | Prerelease): UpstreamEtcd {
   const found = upstreamEtcd(release);
   if (found === undefined)
     throw new Error(`upstream etcd ${release} is not installed: run node scripts/fetch-peers.mjs`);
@@ -50,7 +52,7 @@ export function requireUpstreamEtcd(release: Release): UpstreamEtcd {
 }
 
 /** Title of a suite, with the reason when it is skipped. */
-export function titleFor(release: Release, title: string): string {
+export function titleFor(release: Release | Prerelease, title: string): string {
   const missing =
     upstreamEtcd(release) === undefined ? " (skipped: node scripts/fetch-peers.mjs installs upstream etcd)" : "";
   return `upstream etcd ${release}: ${title}${missing}`;
