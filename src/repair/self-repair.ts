@@ -9,9 +9,8 @@
 import { dirname, join } from "node:path";
 import { assert, InvariantError } from "../base/assert.ts";
 import { CorruptionError } from "../base/corruption.ts";
-import { asError, messageOf } from "../base/errors.ts";
-import { hasReason } from "../hashes/collector.ts";
-import { REPAIR_PROBE_REVISION } from "../hashes/declined.ts";
+import { messageOf } from "../base/errors.ts";
+import { askIfVerified, requestVerification } from "../hashes/verification-requests.ts";
 import { type ClusterMember, formatId, isPublished } from "../membership/member.ts";
 import { addLearnerCommand, replaceCommand } from "../membership/member-commands.ts";
 import { parseUrlsMap } from "../membership/peer-urls.ts";
@@ -259,22 +258,22 @@ async function withVerifiedCopy<T>(
   }
 }
 
-/** Omits peers whose database is an unverified copy of another. A HashKV request for a future revision detects that. */
+/** Omits peers whose database is an unverified copy of another. */
 function independentSources(repair: SelfRepair, peers: readonly MemberReport[]): Promise<MemberReport[]> {
   return withPeerClient(repair, async (client) => {
-    const isVerified = async ({ peerUrls, status }: MemberReport, revision: number, timeoutMs: number) => {
+    const isVerified = async ({ peerUrls, status }: MemberReport, ask: typeof askIfVerified, timeoutMs: number) => {
       for (const url of peerUrls) {
-        const response = await client.hashKv(url, status?.header?.clusterId ?? 0n, revision, timeoutMs).catch(asError);
-        if (hasReason(response, "futureRevision")) return true;
+        const asking = ask((revision) => client.hashKv(url, status?.header?.clusterId ?? 0n, revision, timeoutMs));
+        if (await asking.catch(() => false)) return true;
       }
       return false;
     };
-    const verified = await Promise.all(peers.map((peer) => isVerified(peer, Number.MAX_SAFE_INTEGER, requestMs)));
+    const verified = await Promise.all(peers.map((peer) => isVerified(peer, askIfVerified, requestMs)));
     // A peer scans upstream members to complete a deferred verification, so only as many are asked as a comparison needs.
     for (const [at, peer] of peers.entries()) {
       if (verified.filter(Boolean).length >= 2) break;
       const timeoutMs = requestMs + scansPerVerification * databaseScanMs(Number(peer.status?.dbSize ?? 0n));
-      verified[at] ||= await isVerified(peer, REPAIR_PROBE_REVISION, timeoutMs);
+      verified[at] ||= await isVerified(peer, requestVerification, timeoutMs);
     }
     return peers.filter((_, at) => verified[at]);
   });

@@ -3,7 +3,8 @@ import { CorruptionError } from "../../base/corruption.ts";
 import { promised } from "../../base/promised.ts";
 import { anonymous } from "../../auth/caller.ts";
 import { bareToken } from "../../auth/tokens.ts";
-import { declined, REPAIR_PROBE_REVISION } from "../../hashes/declined.ts";
+import { declined } from "../../hashes/declined.ts";
+import { isVerificationRequest } from "../../hashes/verification-requests.ts";
 import { formatVersion } from "../../membership/version.ts";
 import type { PeerServices, RevisionHash } from "../../peer/handlers.ts";
 import { notRenewed } from "../../peer/renewal-batch.ts";
@@ -76,7 +77,7 @@ async function hashForPeer(
   revision: number,
   acceptsCopy: boolean,
 ): Promise<RevisionHash> {
-  if (revision === REPAIR_PROBE_REVISION) await database.verifyFor(acceptsCopy ? "promotion" : "repair");
+  if (isVerificationRequest(revision)) await database.verifyFor(acceptsCopy ? "promotion" : "repair");
   const { isVerified } = database;
   // The agreement of a contradicted copy would tell the receiver that no other data is left.
   if (!isVerified && (!acceptsCopy || database.isContradicted)) throw new Error(declined.unverified);

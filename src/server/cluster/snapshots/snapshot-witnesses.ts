@@ -1,8 +1,8 @@
 /** The witnesses of a received snapshot: the members that its copy is compared with. */
 import { type SnapshotEvidence, sufficientWitnesses } from "../../../base/corruption-verdicts.ts";
-import { hasReason, SMALL_DATABASE_BYTES_MAX } from "../../../hashes/collector.ts";
+import { SMALL_DATABASE_BYTES_MAX } from "../../../hashes/collector.ts";
 import type { Comparison } from "../../../hashes/comparison.ts";
-import { isDeclined, REPAIR_PROBE_REVISION } from "../../../hashes/declined.ts";
+import { askIfVerified, requestVerification } from "../../../hashes/verification-requests.ts";
 import { type ClusterMember, formatId } from "../../../membership/member.ts";
 import type { PeerClient } from "../../../peer/client.ts";
 import type { MemberState } from "../../apply/state.ts";
@@ -52,7 +52,8 @@ export async function witnessesOnReceipt(
  * The sender may have other data by now, so it is asked too. A learner can dispute the copy, but need not respond. Neither justifies
  * a scan of an upstream member.
  *
- * @param isRepairWaiting - such a member responds to no peer. Its request has no ID, so it is known only if all others respond.
+ * @param isRepairWaiting - a member that is repairing itself has asked for this verification. It sends no ID and responds to no peer,
+ * so it is identified as the only absent member.
  */
 export async function witnessesOfInstalled(
   parts: WitnessParts,
@@ -101,21 +102,16 @@ async function reachableAmong(
   return (await Promise.all(probes)).flat();
 }
 
-/** A request for a future revision causes no scan, and an unverified member declines it. Never rejects. */
+/** Asks the sender whether its own database is verified. Never rejects. */
 export async function probeSender(
   { base, client }: WitnessParts,
   members: readonly ClusterMember[],
   id: bigint,
 ): Promise<Sender> {
-  const probe = async (url: string): Promise<boolean> => {
-    try {
-      await client.hashKv(url, base.bootstrapped.clusterId, Number.MAX_SAFE_INTEGER, base.config.electionTimeoutMs);
-    } catch (error) {
-      if (isDeclined(error, "unverified")) return false;
-      if (!hasReason(error, "futureRevision")) throw error;
-    }
-    return true;
-  };
+  const probe = (url: string): Promise<boolean> =>
+    askIfVerified((revision) =>
+      client.hashKv(url, base.bootstrapped.clusterId, revision, base.config.electionTimeoutMs),
+    );
   const urls = members.find((member) => member.id === id)?.peerUrls ?? [];
   return { id, isIndependent: await Promise.any(urls.map(probe)).catch(() => undefined) };
 }
@@ -151,7 +147,7 @@ export function awaitsCompactions({ reachable }: Witnesses, found: Comparison): 
 export async function requestVerifications({ ids, reachable }: Witnesses, found: Comparison): Promise<void> {
   const unverified = [...found.copies, ...found.absent("unverified")];
   for (const witness of reachable.filter(({ id }) => ids.includes(id) && unverified.includes(id)))
-    await witness.hashKv(REPAIR_PROBE_REVISION).catch(() => undefined);
+    await requestVerification((revision) => witness.hashKv(revision)).catch(() => undefined);
 }
 
 export function isLearnerAmong({ base }: WitnessParts, members: readonly ClusterMember[]): boolean {
