@@ -82,13 +82,13 @@ export class SnapshotVerifier {
       const newest = await this.#compareLocal(copy, isDoubtful ? "restored" : "newest");
       this.#rejectOtherHistory(copy, newest, senderId);
       judgement = await this.#judge(copy, senderId, async () => (await load()).hash);
-      const isContradicted = newest.differing.size > 0 || (judgement.rows?.differing.size ?? 0) > 0;
-      if (isContradicted) this.conflict = { senderId, wasVerified: this.#parts.database.isVerified };
+      const hasDifferingRows = newest.differing.size > 0 || (judgement.rows?.differing.size ?? 0) > 0;
+      if (hasDifferingRows) this.conflict = { senderId, wasVerified: this.#parts.database.isVerified };
       else if (!this.#parts.database.isContradicted) this.conflict = undefined;
       if (judgement.verdict !== "rejected") {
         // With the snapshot's index, the file shows after a restart that the unverified copy was contradicted.
         const name = judgement.verdict === "tied" ? index : undefined;
-        if (isContradicted) this.#keepLocalFile(senderId, "error", "contradicts the local database", name);
+        if (hasDifferingRows) this.#keepLocalFile(senderId, "error", "contradicts the local database", name);
         else if (isDoubtful) this.#keepLocalFile(senderId, "warn", "may belong to another history");
         // A row that the sender has lost looks like a compacted one.
         else if (judgement.verdict === "tied" && this.#parts.state.store.currentRevision > 1)

@@ -8,7 +8,6 @@
  */
 import { join } from "node:path";
 import { AlarmType } from "../../../alarm/alarm-store.ts";
-import { Backoff } from "../../../base/backoff.ts";
 import { scanCanConfirm, type SnapshotEvidence, snapshotVerdict } from "../../../base/corruption-verdicts.ts";
 import { isCostlyToScan, PRESENT } from "../../../hashes/collector.ts";
 import { Comparison } from "../../../hashes/comparison.ts";
@@ -28,10 +27,10 @@ import {
   witnessesOfInstalled,
   type WitnessParts,
 } from "./snapshot-witnesses.ts";
+import { VerificationSchedule } from "./verification-schedule.ts";
 
+/** How often the schedule is consulted. Besides events, the passage of time can make an attempt due. */
 const POLL_MS = 1_000;
-const RETRY_MS = { first: 2_000, max: 300_000 };
-const COSTLY_SCAN_MS = { first: 30_000, max: 3_600_000 };
 
 /** What is known about a snapshot when it is installed. Only the marker outlasts a restart. */
 export interface Installation {
@@ -39,7 +38,7 @@ export interface Installation {
   /** A cached hash confirms the snapshot only from this revision on. */
   readonly revision: number;
   readonly found?: Comparison;
-  /** By the rows that it replaces. */
+  /** The rows that the snapshot replaces contradict it, and no witness has decided between them. */
   readonly isContradicted: boolean;
   readonly isDeferred?: boolean;
 }
@@ -50,18 +49,12 @@ interface Verification extends Omit<Installation, "found" | "isDeferred"> {
   /** The witnesses whose hash differed, and the revision of that hash. */
   readonly dissenters: Map<bigint, number>;
   readonly startedMs: number;
-  readonly retries: Backoff;
-  readonly scans: Backoff;
-  retryAtMs: number;
-  scanAtMs: number;
+  readonly schedule: VerificationSchedule;
   /** What a peer needs the verdict for, while it waits for the response. */
   request?: "repair" | "promotion" | undefined;
   /** It has contradicted the local rows, which justifies one scan of the witnesses. */
   needsScan: boolean;
-  /** A change of this text makes a deferred attempt due. */
-  inputs: string;
-  /** A change of this text makes any attempt due. */
-  members: string;
+  /** It waits for the compactions of large upstream members. An attempt that reaches no witness leaves this unchanged. */
   isDeferred: boolean;
 }
 
@@ -141,7 +134,7 @@ export class UnverifiedDatabase {
     const verification = this.#current;
     if (verification === undefined || (request === "promotion" && !verification.isDeferred)) return;
     verification.request = request;
-    verification.retryAtMs = 0;
+    verification.schedule.makeDue();
     await this.#verify(verification).finally(() => (verification.request = undefined));
   }
 
@@ -153,16 +146,11 @@ export class UnverifiedDatabase {
       isContradicted: isContradicted || this.isContradicted,
       dissenters: new Map(),
       startedMs: this.#nowMs,
-      retries: new Backoff(RETRY_MS),
-      scans: new Backoff(COSTLY_SCAN_MS),
-      retryAtMs: 0,
-      scanAtMs: 0,
-      inputs: "",
-      members: "",
+      schedule: new VerificationSchedule(),
       needsScan: isContradicted,
       isDeferred: false,
     };
-    this.#schedule(this.#current);
+    this.#poll(this.#current);
     return this.#current;
   }
 
@@ -170,10 +158,10 @@ export class UnverifiedDatabase {
     return this.#parts.base.platform.clock.monotonic();
   }
 
-  #schedule(verification: Verification): void {
+  #poll(verification: Verification): void {
     const { lifecycle } = this.#parts.base;
     if (lifecycle.isStopping || verification !== this.#current) return;
-    lifecycle.after(POLL_MS, () => void this.#verify(verification).then(() => this.#schedule(verification)));
+    lifecycle.after(POLL_MS, () => void this.#verify(verification).then(() => this.#poll(verification)));
   }
 
   async #verify(verification: Verification): Promise<void> {
@@ -208,7 +196,7 @@ export class UnverifiedDatabase {
     const sender = { id, isIndependent: isIndependent ?? hasUpstreamSender };
     // Probes are cheap; only comparisons back off.
     const found = await this.#compare(verification, witnesses, sender).finally(() => {
-      verification.retryAtMs = this.#nowMs + verification.retries.nextMs();
+      verification.schedule.noteComparison(this.#nowMs);
     });
     if (found === undefined) return undefined;
     const isConfirmed = snapshotVerdict(this.#evidence(verification, witnesses, sender, found)) === "confirmed";
@@ -244,16 +232,10 @@ export class UnverifiedDatabase {
     const { base, state } = this.#parts;
     if (verification !== this.#current || base.applied.index < verification.index) return false;
     const { compactRevision, compactionHashes } = state.store;
-    const inputs = [compactRevision, compactionHashes.at(-1)?.revision, this.#mayScan(verification)].join();
-    const members = state.membership
-      .members()
-      .map(({ id, name, isLearner }) => [id, name, isLearner])
-      .join();
-    // It stays due until a comparison has run.
-    if ((inputs !== verification.inputs && verification.isDeferred) || members !== verification.members)
-      verification.retryAtMs = 0;
-    Object.assign(verification, { inputs, members });
-    return this.#nowMs >= verification.retryAtMs;
+    const cachedRevision = compactionHashes.at(-1)?.revision;
+    const inputs = { compactRevision, cachedRevision, mayScan: this.#mayScan(verification) };
+    verification.schedule.observe(state.membership.members(), inputs, verification.isDeferred);
+    return verification.schedule.isDue(this.#nowMs);
   }
 
   async #compare(verification: Verification, witnesses: Witnesses, sender: Sender): Promise<Comparison | undefined> {
@@ -281,7 +263,7 @@ export class UnverifiedDatabase {
     let found = await hashes.confirm(witnesses, own, false, responses);
     const evidence = this.#evidence(verification, witnesses, sender, found);
     if (mayScan && scanCanConfirm(evidence, found.absent("omitted").length)) {
-      verification.scanAtMs = this.#nowMs + verification.scans.nextMs();
+      verification.schedule.noteScan(this.#nowMs);
       found = await hashes.confirm(witnesses, own, true);
     }
     if (awaitsCompactions(witnesses, found) && !found.differs) this.#defer(verification);
@@ -290,10 +272,10 @@ export class UnverifiedDatabase {
   }
 
   /** Whether a promotion, a repair or a configured corruption check needs the verdict. */
-  #mayScan({ startedMs, scanAtMs, request, needsScan }: Verification): boolean {
+  #mayScan({ startedMs, schedule, request, needsScan }: Verification): boolean {
     const { base, state } = this.#parts;
     const { corruptCheckTimeMs } = base.config;
-    if (this.#nowMs < scanAtMs) return false;
+    if (!schedule.allowsScan(this.#nowMs)) return false;
     if (request !== undefined || needsScan) return true;
     if (state.membership.member(base.bootstrapped.memberId)?.isLearner !== false)
       return awaitsPromotion(this.#parts, state.membership.members());
