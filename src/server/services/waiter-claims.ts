@@ -183,7 +183,10 @@ export class WaiterClaims {
     this.#settle(claim);
   }
 
-  /** The snapshot may hide a join for any key. A Lock's key still leaves the queue for as long as etcd's clean-up could remove it. */
+  /**
+   * Call when a snapshot has been installed. It may contain a retry's join for any key, so the clean-ups of ended calls stop. Only that
+   * of a Lock which failed within the request timeout continues, because etcd's would still be running.
+   */
   entriesSkipped(): void {
     const { platform, config } = this.#member;
     const recentMs = platform.clock.monotonic() - requestTimeoutMs(config);
