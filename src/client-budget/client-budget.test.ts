@@ -13,6 +13,7 @@ function createBudget() {
   const evicted = new Set<string>();
   const hold = (path: string, heldBytes: number, progressBytes = Infinity, session?: object) => {
     const holder = {
+      kind: "stream" as const,
       remote: { host: "127.0.0.1", port: 1 },
       tls: undefined,
       path,
@@ -82,6 +83,7 @@ test.each([512, 1024, 6000])("a budget of %i MiB grants a burst of requests 16 M
   const budget = new ClientBudget(new ManualClock(), limitMiB * MiB);
   for (let count = 0; count < 100; count++) {
     const holder = {
+      kind: "stream" as const,
       remote: { host: "127.0.0.1", port: 1 },
       tls: undefined,
       path: "put",

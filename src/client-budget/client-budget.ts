@@ -16,7 +16,8 @@ import {
   holderUnits,
   isSmall,
   levels,
-  reserveBytes,
+  progressBytesMin,
+  smallBytesMax,
   stallMs,
 } from "./holder.ts";
 import type { Direction } from "./memory-queue.ts";
@@ -44,8 +45,11 @@ interface Account {
 
 /** An evicted watcher resumes, but a call fails, and healthy clients also pause on a saturated link or machine. */
 const callStallMs = 10_000;
-/** Lets a short burst pass a small limit. */
+/** The slack is the room between the limit and the ceiling, which lets a short burst pass a small limit. */
+const slackShareMax = 1 / 2;
 const slackBytesMax = 16 * 1024 * 1024;
+/** The largest share of the limit that one holder can reserve. */
+const reservedShareMax = 1 / 2;
 
 /** Part of the fixed cost of a stream. */
 const unreservedBytesMax = 1024;
@@ -89,7 +93,7 @@ export class ClientBudget {
     this.limitBytes = limitBytes;
     this.baseBytes = baseBytesOf(limitBytes);
     this.#chunkBytesMin = Math.floor((emptyChunkBytes * limitBytes) / this.baseBytes);
-    this.#ceilingBytes = limitBytes + Math.min(limitBytes / 2, slackBytesMax);
+    this.#ceilingBytes = limitBytes + Math.min(limitBytes * slackShareMax, slackBytesMax);
     this.#reservations = new Reservations(this.#slicer, {
       limitBytes,
       ceilingBytes: this.#ceilingBytes,
@@ -122,7 +126,7 @@ export class ClientBudget {
     if (bytes <= unreservedBytesMax || (isSmall(bytes) && this.isAmple)) return true;
     this.#accountOf(holder);
     // An estimate must not get its holder evicted. What it really holds is charged in full.
-    const reservedBytes = Math.min(bytes, Math.floor(this.limitBytes / 2));
+    const reservedBytes = Math.min(bytes, Math.floor(this.limitBytes * reservedShareMax));
     return this.#reservations.reserve(holder, direction, reservedBytes, onGranted);
   }
 
@@ -182,7 +186,7 @@ export class ClientBudget {
     if (!this.#accounts.has(holder) && holder.heldBytes + holder.queuedBytes === 0) return;
     this.#charge(holder, this.#accountOf(holder));
     this.#victims?.update(holder);
-    if (holder.path !== undefined && this.#exceedsCeiling) this.#enforceCeiling(holder);
+    if (holder.kind === "stream" && this.#exceedsCeiling) this.#enforceCeiling(holder);
   }
 
   /** The holder has ended. */
@@ -200,7 +204,10 @@ export class ClientBudget {
     return Math.max(0, this.#idleMs(holder) - (holder.progressDelayMs ?? 0));
   }
 
-  /** For how long too little progress has been seen. Other clients wait for memory, so its eviction allows for no delay. */
+  /**
+   * The time since the holder last made enough progress. Unlike {@link stalledMs}, it makes no allowance for progress that is
+   * reported late: it decides evictions for memory, for which other clients are waiting.
+   */
   #idleMs(holder: Holder): number {
     return (this.#accounts.get(holder)?.idleChecks ?? 0) * checkPeriodMs;
   }
@@ -251,7 +258,7 @@ export class ClientBudget {
     const change = bytes - account.chargedBytes;
     account.chargedBytes = bytes;
     this.bytes += change;
-    if (holder.path === undefined) this.#connectionBytes += change;
+    if (holder.kind === "connection") this.#connectionBytes += change;
     if (change < 0) this.#reservations.wake();
   }
 
@@ -294,7 +301,7 @@ export class ClientBudget {
     this.#charge(holder, account);
     if (account.sizeBytes === 0 && !this.#reservations.has(holder)) this.#accounts.delete(holder);
     account.progressBytes += this.#reservations.sample(holder, holder.takeProgress());
-    if (account.progressBytes < reserveBytes) account.idleChecks++;
+    if (account.progressBytes < progressBytesMin) account.idleChecks++;
     else account.progressBytes = account.idleChecks = 0;
   }
 
@@ -313,12 +320,12 @@ export class ClientBudget {
   }
 
   #mayEvict(stalled: Holder, isCritical: boolean): boolean {
-    const canResume = stalled.isUnary !== true && stalled.path !== undefined && !this.#reservations.has(stalled);
+    const canResume = stalled.isUnary !== true && stalled.kind === "stream" && !this.#reservations.has(stalled);
     if (this.#idleMs(stalled) >= callStallMs) return true;
     // Evicting a lease renewal that is queued behind other streams would free nothing.
     if (canResume) return this.#sizeOf(stalled) > unreservedBytesMax;
     // A waiting request holds the smallest window and its headers.
-    return isCritical && !this.#reservations.isGranted(stalled) && this.#sizeOf(stalled) > 2 * reserveBytes;
+    return isCritical && !this.#reservations.isGranted(stalled) && this.#sizeOf(stalled) > 2 * smallBytesMax;
   }
 
   /** Evicts no more than the growth that caused the call, so it needs no slices. */
@@ -334,7 +341,7 @@ export class ClientBudget {
     while (this.#exceedsCeiling) {
       const holder = this.#victims.take();
       if (holder === undefined) break;
-      if (holder.path !== undefined) this.evict(holder, "memory");
+      if (holder.kind === "stream") this.evict(holder, "memory");
     }
     this.#isEnforcing = false;
   }
@@ -355,10 +362,10 @@ export class ClientBudget {
     if (account === undefined || holder === this.#exempt?.holder) return undefined;
     const bytes = this.#sizeOf(holder);
     const isActive = this.#idleMs(holder) < stallMs && !this.#reservations.isForced(holder);
-    const kind = isSmall(bytes) ? 2 : Number(holder.path === undefined);
+    const group = isSmall(bytes) ? 2 : Number(holder.kind === "connection");
     const weight = isActive ? Math.min(account.total.bytes, 2 ** 31) : bytes;
     // One byte for each key: `clz32` is at most 32, and falls as its argument grows.
-    return (Number(isActive) << 24) | (kind << 16) | (Math.clz32(weight) << 8) | Math.clz32(bytes);
+    return (Number(isActive) << 24) | (group << 16) | (Math.clz32(weight) << 8) | Math.clz32(bytes);
   }
 }
 

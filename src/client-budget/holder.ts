@@ -36,18 +36,21 @@ export function guaranteedBytesOf(limitBytes: number): number {
 }
 
 export const checkPeriodMs = 100;
-/** A holder is stalled when its client has moved less than {@link reserveBytes} in this time. */
+/** A holder is stalled when its client has moved less than {@link progressBytesMin} in this time. */
 export const stallMs = 1000;
+export const progressBytesMin = 16 * 1024;
 /** The work of resuming or ending one holder. */
 export const holderUnits = 16;
 
 /** A message up to this size never waits for other connections, and a holder of no more is evicted last. */
-export const reserveBytes: number = 16 * 1024;
+export const smallBytesMax: number = 16 * 1024;
 
 export interface Holder {
+  /** A stream is one call or HTTP request. A connection holds socket buffers, and is evicted only after streams. */
+  readonly kind: "stream" | "connection";
   readonly remote: Address;
   readonly tls: TlsIdentity | undefined;
-  /** The method or URL path. Undefined for a connection, which is evicted only after streams. */
+  /** The method or URL path of a stream, for the log. */
   readonly path: string | undefined;
   /** Unlike a watch, it cannot resume after an eviction. */
   readonly isUnary?: boolean;
@@ -75,5 +78,5 @@ export interface Holder {
 
 /** Whether this much memory is available to every stream at any time, without a reservation. */
 export function isSmall(bytes: number): boolean {
-  return bytes <= reserveBytes;
+  return bytes <= smallBytesMax;
 }

@@ -1,5 +1,5 @@
 /** The reservations of one kind of message: what they hold, and which of the waiting ones is next. */
-import { guaranteedBytesOf, type Holder, levels, reserveBytes } from "./holder.ts";
+import { guaranteedBytesOf, type Holder, levels, smallBytesMax } from "./holder.ts";
 
 export type Direction = "request" | "response";
 
@@ -20,7 +20,10 @@ export class Flow {
   #started: Flow | undefined;
   #isLimited = true;
 
-  /** For streams after their first message. An application may read no other stream until one ends, so they ignore the other grants. */
+  /**
+   * A second flow of this connection, for the streams that have already sent a large response. The connection's other grants do not
+   * limit it: an application may read one stream to its end first, so those grants might never be released.
+   */
   get started(): Flow {
     this.#started ??= new Flow();
     this.#started.#isLimited = false;
@@ -85,7 +88,7 @@ export class MemoryQueue {
   /** @param flowBytes - what the connection holds in this queue. */
   hasRoom(flowBytes: number): boolean {
     const { limitBytes } = this.#memory;
-    if (this.messageBytesMax === reserveBytes && flowBytes < reserveBytes) return true;
+    if (this.messageBytesMax === smallBytesMax && flowBytes < smallBytesMax) return true;
     if (this.grantedBytes < guaranteedBytesOf(limitBytes)) return true;
     if (this.#recentBytes >= Math.min(limitBytes * levels.step, stepBytesMax)) return false;
     // Only a response releases its request, so it has room that further requests cannot take.

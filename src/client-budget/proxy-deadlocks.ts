@@ -6,6 +6,14 @@ import type { Steps, WorkMeter } from "../base/steps.ts";
 import { checkPeriodMs, guaranteedBytesOf, type Holder, holderUnits, levels, stallMs } from "./holder.ts";
 import type { Flow, Memory, MemoryQueue, Reservation } from "./memory-queue.ts";
 
+/**
+ * Forced grants stop at these shares of the slack between the limit and the ceiling. A client that has stopped sending looks like a
+ * deadlock, so some room remains for connections without a grant.
+ */
+const slackLevels = { furtherGrant: 1 / 2, firstGrant: 5 / 8 } as const;
+/** The share of all granted request bytes from which the recovering flows count as one proxy's. */
+const proxyShareMin = 1 / 2;
+
 export interface RequestMemory extends Memory {
   readonly ceilingBytes: number;
   refuse(holder: Holder): void;
@@ -47,8 +55,7 @@ export class ProxyDeadlocks {
     for (const { waiters, grantedBytes } of flows) {
       const [first] = waiters;
       if (first === undefined) continue;
-      // A client that has stopped sending looks the same, so some room remains for connections without a grant.
-      if (slackUsed >= (grantedBytes === 0 ? 5 / 8 : 1 / 2)) continue;
+      if (slackUsed >= (grantedBytes === 0 ? slackLevels.firstGrant : slackLevels.furtherGrant)) continue;
       if (!this.isOfProxy(first.holder)) {
         if (this.#othersBytes >= guaranteedBytesOf(limitBytes)) continue;
         this.#othersBytes += first.bytes;
@@ -93,7 +100,7 @@ export class ProxyDeadlocks {
     );
     [this.#previous, this.#samples] = [this.#samples, new Map()];
     for (const [flow, { holder }] of blocked) this.#recovering.set(flow, holder);
-    const mostBytes = Math.max(sumOf(this.#queues) / 2, guaranteedBytesOf(this.#memory.limitBytes));
+    const mostBytes = Math.max(sumOf(this.#queues) * proxyShareMin, guaranteedBytesOf(this.#memory.limitBytes));
     const holders = sumOf([...this.#recovering.keys()]) >= mostBytes ? [...this.#recovering.values()] : [];
     this.#hosts = new Set(holders.map(hostOf));
     const others = [...this.#previous].filter(([, { holder }]) => !this.isOfProxy(holder));

@@ -2,7 +2,7 @@
 import { assert } from "../base/assert.ts";
 import type { Steps } from "../base/steps.ts";
 import type { Slicer } from "../platform/slicer.ts";
-import { checkPeriodMs, type Holder, holderUnits, reserveBytes, stallMs } from "./holder.ts";
+import { checkPeriodMs, type Holder, holderUnits, smallBytesMax, stallMs } from "./holder.ts";
 import { type Direction, MemoryQueue, type Reservation } from "./memory-queue.ts";
 import { ProxyDeadlocks, type RequestMemory } from "./proxy-deadlocks.ts";
 
@@ -30,7 +30,7 @@ export class Reservations {
     this.#slicer = slicer;
     this.#memory = memory;
     const requests = [mediumBytesMax, Infinity].map((bytes) => new MemoryQueue(memory, "request", bytes));
-    const responses = [reserveBytes, mediumBytesMax, Infinity].map(
+    const responses = [smallBytesMax, mediumBytesMax, Infinity].map(
       (bytes) => new MemoryQueue(memory, "response", bytes),
     );
     this.#largeStreams = new MemoryQueue(memory, "response");
@@ -133,8 +133,9 @@ export class Reservations {
       return isSilent ? 0 : progressBytes;
     }
     const waitsForServer = progressBytes === Infinity;
-    // Without progress, the message may be in a socket that a busy process has not read yet. A smaller response almost
-    // fits into its first window, so a slow client shows no progress either.
+    // A grant is busy if its transfer seems not to have begun, as when a busy process has not read its socket yet. It then stays
+    // recent for longer. Only a request or a large response shows this: a smaller response almost fits into its first window, so it
+    // makes no visible progress with a slow client either.
     const showsProgress = queue.direction === "request" || reservation.bytes > mediumBytesMax;
     const isBusy = waitsForServer || (showsProgress && flow.progressBytes + progressBytes === progressSeen);
     queue.count(reservation, -1);

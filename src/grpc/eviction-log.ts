@@ -10,7 +10,7 @@ const intervalMs = 5000;
 
 export function evictionLog(log: Logger, clock: Clock): EvictionListener {
   const states = new Map<EvictionReason, { loggedMs: number; suppressed: number }>();
-  return ({ remote, tls, path }, reason, heldBytes, stalledMs) => {
+  return ({ kind, remote, tls, path }, reason, heldBytes, stalledMs) => {
     const nowMs = clock.monotonic();
     const state = states.get(reason);
     if (state !== undefined && nowMs - state.loggedMs < intervalMs) return void state.suppressed++;
@@ -19,7 +19,7 @@ export function evictionLog(log: Logger, clock: Clock): EvictionListener {
       reason,
       remote: addressText(remote),
       ...(tls?.commonName === undefined ? {} : { "common-name": tls.commonName }),
-      ...(path === undefined ? { scope: "connection" } : { scope: "stream", method: path }),
+      ...(kind === "connection" ? { scope: kind } : { scope: kind, method: path }),
       "held-bytes": heldBytes,
       stalled: formatDuration(stalledMs),
       "evictions-not-logged": state?.suppressed ?? 0,

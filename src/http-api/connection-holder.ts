@@ -25,6 +25,7 @@ export type CountingSocket = Duplex & {
 
 export class ConnectionHolder implements Holder {
   readonly tls = undefined;
+  readonly kind = "connection";
   readonly path = undefined;
   readonly queuedBytes = 0;
   /** The responses in progress, each with the size of its request. */

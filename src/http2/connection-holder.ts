@@ -5,6 +5,7 @@ import type { Holder } from "../client-budget/holder.ts";
 import type { Output } from "./output.ts";
 
 export class ConnectionHolder implements Holder {
+  readonly kind = "connection";
   readonly path = undefined;
   readonly queuedBytes = 0;
   readonly terminate: () => void;

@@ -7,7 +7,7 @@
  * Data may be in flight when a window is reduced, so only the full window is enforced.
  */
 import type { ControlFrames } from "./control-frames.ts";
-import { levels, reserveBytes } from "../client-budget/holder.ts";
+import { levels, smallBytesMax } from "../client-budget/holder.ts";
 
 /** The receiving state of a stream; see `Http2Stream`. */
 interface ReceivingStream {
@@ -31,7 +31,7 @@ const sharingConnectionsMax = 1024;
 /** The stream window with which one request on every connection takes an eighth of the budget. */
 export function sharedStreamWindow(budgetBytes: number, connections: number): number {
   const bytes = (budgetBytes * levels.step) / Math.min(Math.max(connections, 1), sharingConnectionsMax);
-  return Math.max(2 ** Math.floor(Math.log2(bytes)), reserveBytes);
+  return Math.max(2 ** Math.floor(Math.log2(bytes)), smallBytesMax);
 }
 
 export class RequestWindows {

@@ -67,6 +67,10 @@ export abstract class Http2Stream implements Holder {
     this.receivedEnd = receivedEnd;
   }
 
+  get kind(): "stream" {
+    return "stream";
+  }
+
   get path(): string {
     return "";
   }

@@ -15,7 +15,7 @@ const belowSmallest = { budgetMiB: 16 };
 
 const rowsByFile: Record<string, Row[]> = {
   "client-budget/memory-queue.ts": [
-    ["small responses pass", 19493, "flowBytes < reserveBytes", "false"],
+    ["small responses pass", 19493, "flowBytes < smallBytesMax", "false"],
     ["guaranteed share", 38, "this.grantedBytes < guaranteedBytesOf(limitBytes)", "false"],
     ["grants in steps", 1334, "Math.min(limitBytes * levels.step, stepBytesMax)", "Infinity"],
     ["connection level", 428, "levels.shared", "levels.full"],
@@ -27,7 +27,7 @@ const rowsByFile: Record<string, Row[]> = {
   ],
   "client-budget/reservations.ts": [
     ["queue of medium requests", 207, "[mediumBytesMax, Infinity]", "[Infinity]"],
-    ["queue of medium responses", 1203, "reserveBytes, mediumBytesMax,", "reserveBytes,"],
+    ["queue of medium responses", 1203, "smallBytesMax, mediumBytesMax,", "smallBytesMax,"],
     ["queue of streams", 1047, "isUnary !== true", "false"],
     ["slow grants leave the step", 136, ": stallMs / 2", ": checkPeriodMs"],
     ["medium responses leave the step", 1103, "reservation.bytes > mediumBytesMax", "true"],
@@ -48,7 +48,7 @@ const rowsByFile: Record<string, Row[]> = {
     ["eviction of calls", 162, "this.#idleMs(stalled) >= callStallMs", "false"],
     ["longer timeout for calls", 38, "callStallMs = 10_000", "callStallMs = 0"],
     ["early eviction at the critical level", 3843, "return isCritical &&", "return false &&"],
-    ["one window is not evicted early", 251974, "2 * reserveBytes", "reserveBytes", belowSmallest],
+    ["one window is not evicted early", 251974, "2 * smallBytesMax", "smallBytesMax", belowSmallest],
     ["recovery is not critical", 2000533, "this.#reservations.forcedBytes", "0"],
     ["forced grants are evicted first", 105617, "this.#reservations.isForced(holder)", "false", belowSmallest],
   ],

@@ -27,6 +27,7 @@ export interface HeldExchange {
 }
 
 export class ExchangeHolder implements Holder {
+  readonly kind = "stream";
   readonly remote: Address;
   readonly path: string;
   readonly tls = undefined;

@@ -1,10 +1,10 @@
 /** The proposals that wait to be passed to Raft, oldest first, and their total size. */
-import { reserveBytes } from "../../client-budget/holder.ts";
+import { smallBytesMax } from "../../client-budget/holder.ts";
 
 /** The memory of a queued proposal and its call, besides the entry. */
 const OVERHEAD_BYTES = 1024;
 /** The request of a larger entry has reserved its memory in the client budget. The rest is for the header. */
-const SMALL_ENTRY_BYTES_MAX = reserveBytes + 1024;
+const SMALL_ENTRY_BYTES_MAX = smallBytesMax + 1024;
 
 export class ProposalQueue<Proposal extends { readonly entry: Uint8Array; readonly startedMs: number }> {
   #proposals: Proposal[] = [];

@@ -347,7 +347,13 @@ test("clients that progress and hold four fifths of the budget delay a watcher o
   const running = await start(16 * MiB);
   const eventDelay = await healthyWatcher(running);
   const terminate = vi.fn<() => void>();
-  const client = { remote: { host: "10.0.0.2", port: 1 }, tls: undefined, path: "/reads", queuedBytes: 0 };
+  const client = {
+    kind: "stream" as const,
+    remote: { host: "10.0.0.2", port: 1 },
+    tls: undefined,
+    path: "/reads",
+    queuedBytes: 0,
+  };
   running.server.budget.update({ ...client, heldBytes: 12.8 * MiB, takeProgress: () => Infinity, terminate });
   for (let event = 0; event < 5; event++) expect(await eventDelay(500_000)).toBeLessThan(1000);
   expect(terminate).not.toHaveBeenCalled();

@@ -1,7 +1,7 @@
 /** All gRPC services of a member, on one server. */
 import type { HealthService } from "../../grpc/health.ts";
 import type { GrpcServer } from "../../grpc/server.ts";
-import { reserveBytes } from "../../client-budget/holder.ts";
+import { smallBytesMax } from "../../client-budget/holder.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import type { RequestAudit } from "../contract/audit.ts";
 import type { HostSource } from "../contract/host.ts";
@@ -65,7 +65,7 @@ export function registerServices(server: GrpcServer, member: Member, options: Se
   const statistics = new MemberStatistics(member, server.budget, () => hub.watcherCount, options.process);
   const context = new ServiceContext(member, statistics, server.budget, options.streamTracer);
   member.lifecycle.onCongested = (isCongested) => server.holdWindows(isCongested);
-  member.store.writeResponseBytesMax = () => (server.budget.isAmple ? Infinity : reserveBytes);
+  member.store.writeResponseBytesMax = () => (server.budget.isAmple ? Infinity : smallBytesMax);
   const guard = new LeaderGuard(member);
   // As in etcd, a learner rejects health checks, and so does a member without a leader if the call requires one.
   options.health?.register({

@@ -41,7 +41,7 @@ async function start(transport: string, isFull = false) {
   const reserve = budget.reserve.bind(budget);
   const competitors: Holder[] = [];
   const compete = (heldBytes: number, isUnary = false): Holder => {
-    const healthy = { queuedBytes: 0, takeProgress: () => Infinity, terminate: ignore };
+    const healthy = { kind: "stream" as const, queuedBytes: 0, takeProgress: () => Infinity, terminate: ignore };
     competitors.push({ remote, tls: undefined, path: "/other", isUnary, heldBytes, ...healthy });
     return competitors.at(-1)!;
   };
