@@ -2,11 +2,11 @@
 import { GrpcServer } from "../../src/grpc/server.ts";
 import { WaiterDeletions } from "../../src/server/cluster/waiter-deletions.ts";
 import { noCall } from "../../src/server/contract/member.ts";
-import { AbandonedKeys } from "../../src/server/services/abandoned-keys.ts";
-import { LocalClient } from "../../src/server/services/local-client.ts";
+import { AbandonedKeys } from "../../src/server/services/locks/abandoned-keys.ts";
+import { LocalClient } from "../../src/server/services/locks/local-client.ts";
 import { Proposer } from "../../src/server/services/proposer.ts";
-import { RunningRecipes } from "../../src/server/services/running-recipes.ts";
-import { WaiterClaims } from "../../src/server/services/waiter-claims.ts";
+import { RunningRecipes } from "../../src/server/services/locks/running-recipes.ts";
+import { WaiterClaims } from "../../src/server/services/locks/waiter-claims.ts";
 import { wrap } from "../world/wrap.ts";
 import type { Mutation, PlanHints } from "./mutation.ts";
 

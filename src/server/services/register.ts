@@ -8,15 +8,15 @@ import type { HostSource } from "../contract/host.ts";
 import type { Member } from "../contract/member.ts";
 import type { StreamTracer } from "../contract/stream-tracer.ts";
 import { MemberStatistics, type ProcessSources } from "../statistics/member-statistics.ts";
-import { AbandonedKeys } from "./abandoned-keys.ts";
+import { AbandonedKeys } from "./locks/abandoned-keys.ts";
 import { AuthService } from "./auth.ts";
 import { type BaseTaker, registerBackupService } from "./backup.ts";
 import { ClusterService } from "./cluster.ts";
-import { ElectionService } from "./election.ts";
+import { ElectionService } from "./locks/election.ts";
 import { KvService } from "./kv.ts";
 import { LeaderGuard } from "./leader-guard.ts";
 import { LeaseService } from "./lease.ts";
-import { LockService } from "./lock.ts";
+import { LockService } from "./locks/lock.ts";
 import { MaintenanceService } from "./maintenance.ts";
 import { ServiceContext } from "./service-context.ts";
 import { tokenGate } from "./token-gate.ts";
@@ -25,8 +25,8 @@ import { registerSpaceService } from "./space.ts";
 import { registerStatisticsService } from "./statistics.ts";
 import type { RequestLog } from "./request-log.ts";
 import type { ServiceMetrics } from "./service-metrics.ts";
-import { createWatchHub } from "./watch-jobs.ts";
-import { WatchService } from "./watch.ts";
+import { createWatchHub } from "./watch/watch-jobs.ts";
+import { WatchService } from "./watch/watch.ts";
 
 /** Service state for the metrics and for shutdown. */
 export interface Services {

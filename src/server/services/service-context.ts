@@ -26,7 +26,7 @@ import { Callers } from "./callers.ts";
 import { permissionFor } from "./method-permissions.ts";
 import { PinnedViews } from "./pinned-views.ts";
 import { Proposer } from "./proposer.ts";
-import { RunningRecipes } from "./running-recipes.ts";
+import { RunningRecipes } from "./locks/running-recipes.ts";
 import { ServiceMetrics } from "./service-metrics.ts";
 import { Tenants } from "./tenants.ts";
 import { WaitingRequests } from "./waiting-requests.ts";

@@ -3,34 +3,34 @@
  * an external client's. Errors keep etcd's text and lose their code: those services return `Unknown`, because in etcd
  * the inner client's error is not mapped.
  */
-import { wholeRange } from "../../mvcc/range.ts";
-import { assert } from "../../base/assert.ts";
-import type { Steps } from "../../base/steps.ts";
-import type { Clock } from "../../platform/clock.ts";
-import { slicerOf } from "../../platform/slicer.ts";
-import { promised } from "../../base/promised.ts";
-import { copyBytes, emptyBytes } from "../../base/bytes.ts";
-import type { UnaryCall } from "../../grpc/calls.ts";
-import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
-import type { WatchSink } from "../../mvcc/watch/watch-stream.ts";
-import type { WaiterOutcome } from "../../peer/waiter-handler.ts";
-import { EtcdError } from "../../wire/errors.ts";
-import { decodeKeyValue } from "../../wire/hot/key-value.ts";
-import { encodeDeleteRangeRequest } from "../../wire/hot/kv-requests.ts";
-import { encodeTxnRequest } from "../../wire/hot/txn-request.ts";
+import { wholeRange } from "../../../mvcc/range.ts";
+import { assert } from "../../../base/assert.ts";
+import type { Steps } from "../../../base/steps.ts";
+import type { Clock } from "../../../platform/clock.ts";
+import { slicerOf } from "../../../platform/slicer.ts";
+import { promised } from "../../../base/promised.ts";
+import { copyBytes, emptyBytes } from "../../../base/bytes.ts";
+import type { UnaryCall } from "../../../grpc/calls.ts";
+import type { WatchHub } from "../../../mvcc/watch/watch-hub.ts";
+import type { WatchSink } from "../../../mvcc/watch/watch-stream.ts";
+import type { WaiterOutcome } from "../../../peer/waiter-handler.ts";
+import { EtcdError } from "../../../wire/errors.ts";
+import { decodeKeyValue } from "../../../wire/hot/key-value.ts";
+import { encodeDeleteRangeRequest } from "../../../wire/hot/kv-requests.ts";
+import { encodeTxnRequest } from "../../../wire/hot/txn-request.ts";
 import {
   type KeyValue,
   type RangeRequest,
   type RequestOp,
   type ResponseOp,
   type TxnRequest,
-} from "../../wire/hot/types.ts";
-import type { ApplyResult, DeleteRangeResult, LeaseGrantResult, TxnResult } from "../contract/apply-result.ts";
-import type { Member, ProposalCallback, RequestOwner } from "../contract/member.ts";
-import { deleteIfCreatedAt } from "../contract/waiter-keys.ts";
-import type { ServiceContext } from "./service-context.ts";
+} from "../../../wire/hot/types.ts";
+import type { ApplyResult, DeleteRangeResult, LeaseGrantResult, TxnResult } from "../../contract/apply-result.ts";
+import type { Member, ProposalCallback, RequestOwner } from "../../contract/member.ts";
+import { deleteIfCreatedAt } from "../../contract/waiter-keys.ts";
+import type { ServiceContext } from "../service-context.ts";
 import type { Wait } from "./wait.ts";
-import type { ClientCall } from "./waiting-requests.ts";
+import type { ClientCall } from "../waiting-requests.ts";
 
 /** The call of a waiting Lock or Election request was cancelled, or is about to reach its deadline. */
 export class CallCancelledError extends Error {

@@ -1,12 +1,12 @@
 /** The clean-up of a failed Lock or Campaign finishes while other clients keep writing, and appends nothing while it cannot. */
 import { expect, type MockInstance, onTestFinished, test, vi } from "vitest";
-import { recipes } from "../../../test/support/recipe-methods.ts";
-import { outcomeOf, type ServedCluster, startServedCluster } from "../../../test/support/served-cluster.ts";
-import { call } from "../../../test/support/service-member.ts";
-import { type Method, methods } from "../../client/methods.ts";
-import { PeerClient } from "../../peer/client.ts";
-import type { MemberConfig } from "../contract/config.ts";
-import { withdrawnJoinsMax } from "../contract/waiter-keys.ts";
+import { recipes } from "../../../../test/support/recipe-methods.ts";
+import { outcomeOf, type ServedCluster, startServedCluster } from "../../../../test/support/served-cluster.ts";
+import { call } from "../../../../test/support/service-member.ts";
+import { type Method, methods } from "../../../client/methods.ts";
+import { PeerClient } from "../../../peer/client.ts";
+import type { MemberConfig } from "../../contract/config.ts";
+import { withdrawnJoinsMax } from "../../contract/waiter-keys.ts";
 
 const name = Buffer.from("q");
 const key = Buffer.from("q/2");

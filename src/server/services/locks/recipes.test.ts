@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
-import { call, ServiceMember, TypedStream } from "../../../test/support/service-member.ts";
-import { methods, type Method } from "../../client/methods.ts";
-import * as election from "../../wire/gen/v3electionpb/v3election.ts";
-import * as lock from "../../wire/gen/v3lockpb/v3lock.ts";
+import { call, ServiceMember, TypedStream } from "../../../../test/support/service-member.ts";
+import { methods, type Method } from "../../../client/methods.ts";
+import * as election from "../../../wire/gen/v3electionpb/v3election.ts";
+import * as lock from "../../../wire/gen/v3lockpb/v3lock.ts";
 
 function recipe<Request, Response>(
   path: string,

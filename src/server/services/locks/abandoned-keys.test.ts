@@ -1,15 +1,15 @@
 /** Once its member has a quorum again, a failed Lock or Campaign leaves no key, unless a retry owns it. */
 import { describe, expect, onTestFinished, test, vi } from "vitest";
-import { recipes } from "../../../test/support/recipe-methods.ts";
+import { recipes } from "../../../../test/support/recipe-methods.ts";
 import {
   outcomeOf,
   type ServedCluster,
   type ServedMember,
   startServedCluster,
-} from "../../../test/support/served-cluster.ts";
-import { call } from "../../../test/support/service-member.ts";
-import { type Method, methods } from "../../client/methods.ts";
-import { PeerClient } from "../../peer/client.ts";
+} from "../../../../test/support/served-cluster.ts";
+import { call } from "../../../../test/support/service-member.ts";
+import { type Method, methods } from "../../../client/methods.ts";
+import { PeerClient } from "../../../peer/client.ts";
 
 const name = Buffer.from("q");
 const holderKey = { key: Buffer.from("q/1") };

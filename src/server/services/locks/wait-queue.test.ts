@@ -1,12 +1,12 @@
 /** A Lock or Campaign that is cancelled or fails neither acquires nor deletes the key of another call. */
 import { describe, expect, onTestFinished, test, vi } from "vitest";
-import { outcomeOf, type ServedCluster, startServedCluster } from "../../../test/support/served-cluster.ts";
-import { call } from "../../../test/support/service-member.ts";
-import { type Method, methods } from "../../client/methods.ts";
-import { UnaryServerCall } from "../../grpc/unary-call.ts";
-import { EtcdError } from "../../wire/errors.ts";
-import { CampaignRequest, CampaignResponse } from "../../wire/gen/v3electionpb/v3election.ts";
-import { LockRequest, LockResponse } from "../../wire/gen/v3lockpb/v3lock.ts";
+import { outcomeOf, type ServedCluster, startServedCluster } from "../../../../test/support/served-cluster.ts";
+import { call } from "../../../../test/support/service-member.ts";
+import { type Method, methods } from "../../../client/methods.ts";
+import { UnaryServerCall } from "../../../grpc/unary-call.ts";
+import { EtcdError } from "../../../wire/errors.ts";
+import { CampaignRequest, CampaignResponse } from "../../../wire/gen/v3electionpb/v3election.ts";
+import { LockRequest, LockResponse } from "../../../wire/gen/v3lockpb/v3lock.ts";
 
 const name = Buffer.from("q");
 const keyOf = (lease: number): { key: Buffer } => ({ key: Buffer.from(`q/${lease}`) });

@@ -2,8 +2,8 @@
  * The wait of a Lock or Campaign call. It is over when the call is cancelled, and shortly before its deadline: a waiter that then
  * turns out to be first can still tell its client, instead of holding the lock unnoticed.
  */
-import type { UnaryCall } from "../../grpc/calls.ts";
-import type { Clock, Timer } from "../../platform/clock.ts";
+import type { UnaryCall } from "../../../grpc/calls.ts";
+import type { Clock, Timer } from "../../../platform/clock.ts";
 
 /** The time for one proposal and the response, unless that is more than `marginShare` of the remaining time. */
 const marginMsMax = 200;

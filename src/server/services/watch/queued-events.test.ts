@@ -1,7 +1,7 @@
 import { expect, test, vi } from "vitest";
-import { put, ServiceMember } from "../../../test/support/service-member.ts";
-import { StalledClient } from "../../../test/support/stalled-client.ts";
-import { methods } from "../../client/methods.ts";
+import { put, ServiceMember } from "../../../../test/support/service-member.ts";
+import { StalledClient } from "../../../../test/support/stalled-client.ts";
+import { methods } from "../../../client/methods.ts";
 
 test("the queued events of a stalled watcher keep no larger buffer in memory", async () => {
   const running = await ServiceMember.start();

@@ -4,42 +4,42 @@
  *
  * @see etcd server/etcdserver/api/v3rpc/watch.go.
  */
-import { isVerified } from "../../base/assert.ts";
-import { FailpointPath } from "../../base/failpoint-path.ts";
-import { ShardedMap } from "../../base/sharded-map.ts";
-import type { Steps } from "../../base/steps.ts";
-import { copyBytes } from "../../base/bytes.ts";
-import type { StreamCall } from "../../grpc/calls.ts";
-import { isSmall } from "../../client-budget/holder.ts";
-import { StoredEvents } from "../../mvcc/watch/stored-events.ts";
-import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
+import { isVerified } from "../../../base/assert.ts";
+import { FailpointPath } from "../../../base/failpoint-path.ts";
+import { ShardedMap } from "../../../base/sharded-map.ts";
+import type { Steps } from "../../../base/steps.ts";
+import { copyBytes } from "../../../base/bytes.ts";
+import type { StreamCall } from "../../../grpc/calls.ts";
+import { isSmall } from "../../../client-budget/holder.ts";
+import { StoredEvents } from "../../../mvcc/watch/stored-events.ts";
+import type { WatchHub } from "../../../mvcc/watch/watch-hub.ts";
 import {
   sizeOfEvents,
   WatchRejectedError,
   type WatchEvents,
   type WatchSink,
   type WatchStream,
-} from "../../mvcc/watch/watch-stream.ts";
-import type { WatchContext, WatchJob } from "../../mvcc/watch/watched-store.ts";
-import type { Watcher } from "../../mvcc/watch/watcher.ts";
-import type { Timer } from "../../platform/clock.ts";
+} from "../../../mvcc/watch/watch-stream.ts";
+import type { WatchContext, WatchJob } from "../../../mvcc/watch/watched-store.ts";
+import type { Watcher } from "../../../mvcc/watch/watcher.ts";
+import type { Timer } from "../../../platform/clock.ts";
 import {
   WatchCreateRequest_FilterType,
   WatchRequest,
   type WatchCreateRequest,
-} from "../../wire/gen/etcdserverpb/rpc.ts";
-import { cancelReasons, EtcdError, statusText } from "../../wire/errors.ts";
-import type { WatchResponse } from "../../wire/hot/types.ts";
-import { encodeWatchResponseHead } from "../../wire/hot/watch.ts";
-import { saturate } from "../../wire/hot/words.ts";
-import { decodeRequest } from "../../wire/wire-error.ts";
-import type { RequestAudit } from "../contract/audit.ts";
-import type { EndSpan } from "../contract/stream-tracer.ts";
-import type { Label } from "../statistics/label.ts";
+} from "../../../wire/gen/etcdserverpb/rpc.ts";
+import { cancelReasons, EtcdError, statusText } from "../../../wire/errors.ts";
+import type { WatchResponse } from "../../../wire/hot/types.ts";
+import { encodeWatchResponseHead } from "../../../wire/hot/watch.ts";
+import { saturate } from "../../../wire/hot/words.ts";
+import { decodeRequest } from "../../../wire/wire-error.ts";
+import type { RequestAudit } from "../../contract/audit.ts";
+import type { EndSpan } from "../../contract/stream-tracer.ts";
+import type { Label } from "../../statistics/label.ts";
 import { checkDelivery } from "./delivery-check.ts";
-import type { LeaderGuard } from "./leader-guard.ts";
-import type { ServiceContext } from "./service-context.ts";
-import { MessageGate, type MethodRegistry } from "./token-gate.ts";
+import type { LeaderGuard } from "../leader-guard.ts";
+import type { ServiceContext } from "../service-context.ts";
+import { MessageGate, type MethodRegistry } from "../token-gate.ts";
 import { WatchResponses } from "./watch-response.ts";
 import { watchContext } from "./watch-jobs.ts";
 import { WatchOutbox } from "./watch-outbox.ts";

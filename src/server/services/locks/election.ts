@@ -1,8 +1,8 @@
 /** `v3electionpb.Election`: the leader is the first candidate in the wait queue, and its value is what it proclaims. */
-import { equalBytes } from "../../base/bytes.ts";
-import type { StreamCall, UnaryCall } from "../../grpc/calls.ts";
-import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
-import { EtcdError } from "../../wire/errors.ts";
+import { equalBytes } from "../../../base/bytes.ts";
+import type { StreamCall, UnaryCall } from "../../../grpc/calls.ts";
+import type { WatchHub } from "../../../mvcc/watch/watch-hub.ts";
+import { EtcdError } from "../../../wire/errors.ts";
 import {
   CampaignRequest,
   CampaignResponse,
@@ -13,17 +13,17 @@ import {
   ResignRequest,
   ResignResponse,
   type LeaderKey,
-} from "../../wire/gen/v3electionpb/v3election.ts";
-import type { KeyValue } from "../../wire/hot/types.ts";
-import { saturate } from "../../wire/hot/words.ts";
-import { decodeRequest } from "../../wire/wire-error.ts";
-import { createRevisionIs, deleteIfCreatedAt } from "../contract/waiter-keys.ts";
+} from "../../../wire/gen/v3electionpb/v3election.ts";
+import type { KeyValue } from "../../../wire/hot/types.ts";
+import { saturate } from "../../../wire/hot/words.ts";
+import { decodeRequest } from "../../../wire/wire-error.ts";
+import { createRevisionIs, deleteIfCreatedAt } from "../../contract/waiter-keys.ts";
 import type { AbandonedKeys } from "./abandoned-keys.ts";
 import { LocalClient, put } from "./local-client.ts";
 import { failRecipe, recipeHandler } from "./concurrency-handler.ts";
 import { ElectionObserver } from "./election-observer.ts";
-import type { ServiceContext } from "./service-context.ts";
-import type { MethodRegistry } from "./token-gate.ts";
+import type { ServiceContext } from "../service-context.ts";
+import type { MethodRegistry } from "../token-gate.ts";
 import { acquire, firstOf, queuePrefix, type Waiter } from "./wait-queue.ts";
 
 const sessionTtlSeconds = 60;

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { call, ServiceMember } from "../../../test/support/service-member.ts";
+import { call, ServiceMember } from "../../../../test/support/service-member.ts";
 import {
   CampaignRequest,
   CampaignResponse,
@@ -7,7 +7,7 @@ import {
   ProclaimResponse,
   ResignRequest,
   ResignResponse,
-} from "../../wire/gen/v3electionpb/v3election.ts";
+} from "../../../wire/gen/v3electionpb/v3election.ts";
 
 const campaign = {
   path: "/v3electionpb.Election/Campaign",

@@ -1,6 +1,6 @@
 /** Asserts that events are delivered to a watcher in revision order. Expensive, because it decodes the events. */
-import { assert } from "../../base/assert.ts";
-import { WatchResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
+import { assert } from "../../../base/assert.ts";
+import { WatchResponse } from "../../../wire/gen/etcdserverpb/rpc.ts";
 
 /** @param watch.nextRevision - the first revision not yet delivered. @param events - encoded as in a response. */
 export function checkDelivery(

@@ -2,14 +2,14 @@
  * Sends the events of large revisions on one watch stream, in slices and no faster than the client reads. Later responses of
  * the stream wait here, because gRPC messages cannot interleave.
  */
-import { assert } from "../../base/assert.ts";
-import type { Steps } from "../../base/steps.ts";
-import { Wait, type Waits } from "../../base/waits.ts";
-import type { StreamCall } from "../../grpc/calls.ts";
-import type { RetainedRevision } from "../../mvcc/history-hold.ts";
-import type { StoredEvents } from "../../mvcc/watch/stored-events.ts";
-import type { WatchContext, WatchJob } from "../../mvcc/watch/watched-store.ts";
-import type { PacedReader, PinnedViews } from "./pinned-views.ts";
+import { assert } from "../../../base/assert.ts";
+import type { Steps } from "../../../base/steps.ts";
+import { Wait, type Waits } from "../../../base/waits.ts";
+import type { StreamCall } from "../../../grpc/calls.ts";
+import type { RetainedRevision } from "../../../mvcc/history-hold.ts";
+import type { StoredEvents } from "../../../mvcc/watch/stored-events.ts";
+import type { WatchContext, WatchJob } from "../../../mvcc/watch/watched-store.ts";
+import type { PacedReader, PinnedViews } from "../pinned-views.ts";
 
 const chunkBytes = 32 * 1024;
 /** What {@link WatchOutbox.waitingBytes} counts for a retained revision, and for each watcher that waits for one. */

@@ -4,16 +4,16 @@
  *
  * @see etcd client/v3/concurrency/election.go, `observe`.
  */
-import { emptyBytes, equalBytes, prefixEnd } from "../../base/bytes.ts";
-import type { StreamCall } from "../../grpc/calls.ts";
-import { StoredEvents } from "../../mvcc/watch/stored-events.ts";
-import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
-import type { WatchEvents, WatchSink, WatchStream } from "../../mvcc/watch/watch-stream.ts";
-import type { Watcher } from "../../mvcc/watch/watcher.ts";
-import { WatchResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
-import { Event_EventType, type KeyValue } from "../../wire/gen/mvccpb/kv.ts";
-import { LeaderResponse } from "../../wire/gen/v3electionpb/v3election.ts";
-import type { ServiceContext } from "./service-context.ts";
+import { emptyBytes, equalBytes, prefixEnd } from "../../../base/bytes.ts";
+import type { StreamCall } from "../../../grpc/calls.ts";
+import { StoredEvents } from "../../../mvcc/watch/stored-events.ts";
+import type { WatchHub } from "../../../mvcc/watch/watch-hub.ts";
+import type { WatchEvents, WatchSink, WatchStream } from "../../../mvcc/watch/watch-stream.ts";
+import type { Watcher } from "../../../mvcc/watch/watcher.ts";
+import { WatchResponse } from "../../../wire/gen/etcdserverpb/rpc.ts";
+import { Event_EventType, type KeyValue } from "../../../wire/gen/mvccpb/kv.ts";
+import { LeaderResponse } from "../../../wire/gen/v3electionpb/v3election.ts";
+import type { ServiceContext } from "../service-context.ts";
 
 export interface LeaderRead {
   /** Undefined without a leader. */

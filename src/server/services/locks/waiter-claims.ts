@@ -7,11 +7,11 @@
  *      │                                  │ └────────── all such joins are withdrawn ──────────┘ │
  *      └──────────────────────────────────┴───────── a call succeeds, or the key is deleted ─────┘
  */
-import { CompareTarget, type TxnRequest } from "../../wire/hot/types.ts";
-import type { ApplyResult } from "../contract/apply-result.ts";
-import { requestTimeoutMs } from "../contract/config.ts";
-import type { Member } from "../contract/member.ts";
-import { withdrawnJoins, withdrawnJoinsMax } from "../contract/waiter-keys.ts";
+import { CompareTarget, type TxnRequest } from "../../../wire/hot/types.ts";
+import type { ApplyResult } from "../../contract/apply-result.ts";
+import { requestTimeoutMs } from "../../contract/config.ts";
+import type { Member } from "../../contract/member.ts";
+import { withdrawnJoins, withdrawnJoinsMax } from "../../contract/waiter-keys.ts";
 import type { LocalClient } from "./local-client.ts";
 
 /** A join is presumed lost once another is applied that was submitted this much later. */

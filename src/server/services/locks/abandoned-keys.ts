@@ -1,12 +1,12 @@
 /** Deletes the keys of failed Lock and Campaign calls, and repeats that until it succeeds. See docs/decisions/0020-failed-lock-calls.md. */
-import { backoffMs } from "../../base/backoff.ts";
-import { prefixEnd } from "../../base/bytes.ts";
-import type { WaiterOutcome } from "../../peer/waiter-handler.ts";
-import { orTimeout } from "../../platform/or-timeout.ts";
-import { sleep } from "../../platform/sleep.ts";
-import { CompareResult, type TxnRequest } from "../../wire/hot/types.ts";
-import type { Member } from "../contract/member.ts";
-import { createRevisionIs, deleteIfCreatedAt, isFinal, withdrawal } from "../contract/waiter-keys.ts";
+import { backoffMs } from "../../../base/backoff.ts";
+import { prefixEnd } from "../../../base/bytes.ts";
+import type { WaiterOutcome } from "../../../peer/waiter-handler.ts";
+import { orTimeout } from "../../../platform/or-timeout.ts";
+import { sleep } from "../../../platform/sleep.ts";
+import { CompareResult, type TxnRequest } from "../../../wire/hot/types.ts";
+import type { Member } from "../../contract/member.ts";
+import { createRevisionIs, deleteIfCreatedAt, isFinal, withdrawal } from "../../contract/waiter-keys.ts";
 import { get, pairsOf, rangeOf } from "./local-client.ts";
 import type { RunningRecipes } from "./running-recipes.ts";
 import { type Claim, cleanUpOf, isAbandoned, isExclusive, type Place, WaiterClaims } from "./waiter-claims.ts";

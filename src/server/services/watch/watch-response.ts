@@ -5,13 +5,13 @@
  * watch ID, and their responses are byte-identical. The last response is cached, and is framed for sharing when a
  * second watcher needs it.
  */
-import { joinBytes } from "../../base/bytes.ts";
-import type { StreamCall } from "../../grpc/calls.ts";
-import { SharedMessage, sharedMessageMax } from "../../grpc/shared-message.ts";
-import { sharedChunkBytesMin } from "../../client-budget/client-budget.ts";
-import { sizeOfEvents } from "../../mvcc/watch/watch-stream.ts";
-import { encodeWatchResponseHead } from "../../wire/hot/watch.ts";
-import type { ServiceContext } from "./service-context.ts";
+import { joinBytes } from "../../../base/bytes.ts";
+import type { StreamCall } from "../../../grpc/calls.ts";
+import { SharedMessage, sharedMessageMax } from "../../../grpc/shared-message.ts";
+import { sharedChunkBytesMin } from "../../../client-budget/client-budget.ts";
+import { sizeOfEvents } from "../../../mvcc/watch/watch-stream.ts";
+import { encodeWatchResponseHead } from "../../../wire/hot/watch.ts";
+import type { ServiceContext } from "../service-context.ts";
 
 const noEvents: readonly Uint8Array[] = [];
 

@@ -1,14 +1,14 @@
 /** `v3lockpb.Lock`: a lock is held by the first waiter in its queue. */
-import { emptyBytes } from "../../base/bytes.ts";
-import type { UnaryCall } from "../../grpc/calls.ts";
-import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
-import { EtcdError } from "../../wire/errors.ts";
-import { LockRequest, LockResponse, UnlockRequest, UnlockResponse } from "../../wire/gen/v3lockpb/v3lock.ts";
+import { emptyBytes } from "../../../base/bytes.ts";
+import type { UnaryCall } from "../../../grpc/calls.ts";
+import type { WatchHub } from "../../../mvcc/watch/watch-hub.ts";
+import { EtcdError } from "../../../wire/errors.ts";
+import { LockRequest, LockResponse, UnlockRequest, UnlockResponse } from "../../../wire/gen/v3lockpb/v3lock.ts";
 import type { AbandonedKeys } from "./abandoned-keys.ts";
 import { LocalClient } from "./local-client.ts";
 import { recipeHandler } from "./concurrency-handler.ts";
-import type { ServiceContext } from "./service-context.ts";
-import type { MethodRegistry } from "./token-gate.ts";
+import type { ServiceContext } from "../service-context.ts";
+import type { MethodRegistry } from "../token-gate.ts";
 import { acquire, queuePrefix } from "./wait-queue.ts";
 
 /** TTL of the lease that is granted for a lock request without one. It is never renewed. */

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
-import { recipes } from "../../../test/support/recipe-methods.ts";
-import { outcomeOf, type ServedMember, startServedCluster } from "../../../test/support/served-cluster.ts";
-import { methods } from "../../client/methods.ts";
+import { recipes } from "../../../../test/support/recipe-methods.ts";
+import { outcomeOf, type ServedMember, startServedCluster } from "../../../../test/support/served-cluster.ts";
+import { methods } from "../../../client/methods.ts";
 
 const name = Buffer.from("e");
 

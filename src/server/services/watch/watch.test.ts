@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
-import { call, put, ServiceMember, TypedStream } from "../../../test/support/service-member.ts";
-import { methods } from "../../client/methods.ts";
-import type { WatchResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
+import { call, put, ServiceMember, TypedStream } from "../../../../test/support/service-member.ts";
+import { methods } from "../../../client/methods.ts";
+import type { WatchResponse } from "../../../wire/gen/etcdserverpb/rpc.ts";
 
 /** The HTTP/2 stream window of quorate's client. */
 const clientWindowBytes = 4 << 20;

@@ -2,12 +2,12 @@
  * Wraps the async handlers of the Lock and Election services (the "recipes"). As in etcd, their errors lose their gRPC
  * code.
  */
-import { copyBytes } from "../../base/bytes.ts";
-import type { UnaryCall } from "../../grpc/calls.ts";
-import { Code, EtcdError } from "../../wire/errors.ts";
-import { decodeRequest } from "../../wire/wire-error.ts";
+import { copyBytes } from "../../../base/bytes.ts";
+import type { UnaryCall } from "../../../grpc/calls.ts";
+import { Code, EtcdError } from "../../../wire/errors.ts";
+import { decodeRequest } from "../../../wire/wire-error.ts";
 import { CallCancelledError } from "./local-client.ts";
-import type { MessageCodec, ServiceContext } from "./service-context.ts";
+import type { MessageCodec, ServiceContext } from "../service-context.ts";
 
 /** @param run - owns the request. */
 export function recipeHandler<Request, Response>(

@@ -1,11 +1,11 @@
 /** Connects the watch hub to a member's store and event loop. */
-import type { Steps } from "../../base/steps.ts";
-import type { Wait } from "../../base/waits.ts";
-import { WatchHub } from "../../mvcc/watch/watch-hub.ts";
-import type { WatchContext } from "../../mvcc/watch/watched-store.ts";
-import { slicerOf } from "../../platform/slicer.ts";
-import { TimedWait } from "../../platform/timed-wait.ts";
-import type { Member } from "../contract/member.ts";
+import type { Steps } from "../../../base/steps.ts";
+import type { Wait } from "../../../base/waits.ts";
+import { WatchHub } from "../../../mvcc/watch/watch-hub.ts";
+import type { WatchContext } from "../../../mvcc/watch/watched-store.ts";
+import { slicerOf } from "../../../platform/slicer.ts";
+import { TimedWait } from "../../../platform/timed-wait.ts";
+import type { Member } from "../../contract/member.ts";
 
 /** etcd keeps a fragment below the request limit plus gRPC's overhead. */
 const grpcOverheadBytes = 512 * 1024;

@@ -4,10 +4,10 @@
  *
  * @see etcd client/v3/concurrency/{mutex,election,key}.go
  */
-import { prefixEnd } from "../../base/bytes.ts";
-import type { UnaryCall } from "../../grpc/calls.ts";
-import { SortOrder, SortTarget, type KeyValue } from "../../wire/hot/types.ts";
-import { createRevisionIs } from "../contract/waiter-keys.ts";
+import { prefixEnd } from "../../../base/bytes.ts";
+import type { UnaryCall } from "../../../grpc/calls.ts";
+import { SortOrder, SortTarget, type KeyValue } from "../../../wire/hot/types.ts";
+import { createRevisionIs } from "../../contract/waiter-keys.ts";
 import type { AbandonedKeys } from "./abandoned-keys.ts";
 import { CallCancelledError, get, pairsOf, put, rangeOf } from "./local-client.ts";
 import { Wait } from "./wait.ts";
