@@ -11,7 +11,7 @@ export const v36: Version = { major: 3, minor: 6, patch: 18 };
 export const v37: Version = { major: 3, minor: 7, patch: 5 };
 /** The etcd releases whose behavior and formats quorate implements, oldest first. */
 export const releases: readonly Version[] = [v36, v37];
-/** The release that a member reports unless a newer one is required. */
+/** The release that a member reports unless a newer one is required. @alias */
 export const defaultVersion = v36;
 export const newestVersion = releases[releases.length - 1];
 /** What `--version` prints. Scripts use it to decide which flags and methods exist. */

@@ -66,7 +66,7 @@ test.skipIf(lacksRoot)("the published chart names the published image by default
   });
   const chart = join(scratch, "chart.tgz");
   writeChart(describeRelease(version, "0".repeat(40), "Owner/name", {}), chart, scratch);
-  const helm = (...args: string[]): string => execFileSync("helm", args, { encoding: "utf8" });
+  const helm = (...args: string[]): string => execFileSync(join(helmFolder, "helm"), args, { encoding: "utf8" });
   expect(helm("template", "db", chart)).toContain(`image: "ghcr.io/owner/name/etcd:${imageTag(version)}"`);
   expect(helm("template", "db", chart, "--set=image=other")).toContain('image: "other"');
   expect(helm("show", "values", chart)).toContain("# The manual is");

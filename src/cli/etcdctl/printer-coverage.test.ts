@@ -82,6 +82,7 @@ const omitted: Record<string, { readonly [Each in Kind]?: readonly string[] }> =
   },
 };
 
+const codecs = { ...pb };
 const unsupported = /not supported as output format$/;
 
 /** @returns the output, or the message of the error, which for `lease revoke -w protobuf` contains the response. */
@@ -91,7 +92,7 @@ function printed(flags: string, kind: Kind, bytes: Uint8Array): string {
   const [format, hex] = flags.split(" ");
   const printer = new Printer(format as OutputFormat, new PrinterOutput(sink, sink, hex !== undefined));
   printer.matchVersion("3.7.0");
-  const message = pb[messages[kind]].decode(bytes);
+  const message = codecs[messages[kind]].decode(bytes);
   const response = kind.startsWith("endpoint") ? [{ endpoint: "e", status: message, hash: message }] : message;
   try {
     printer.print(kind, { response, withKeys: true } as never);
