@@ -156,8 +156,8 @@ export class RunningServer {
   }
 
   async #ready(logFile: string | undefined, readyTimeoutMs = defaultReadyTimeoutMs): Promise<void> {
-    const deadline = performance.now() + readyTimeoutMs;
-    while (performance.now() < deadline) {
+    const started = performance.now();
+    while (performance.now() < started + readyTimeoutMs) {
       if (this.#process.hasExited)
         throw new Error(
           `the server exited:\n${logFile === undefined ? this.#process.lines.join("\n") : readFileSync(logFile, "utf8").slice(-4000)}`,
@@ -165,7 +165,8 @@ export class RunningServer {
       const response = await fetch(`http://127.0.0.1:${this.#metricsPort}/health`).catch(() => undefined);
       await response?.body?.cancel();
       if (response?.ok) return;
-      await new Promise((resolve) => setTimeout(resolve, 10));
+      // Polling must not load a member that takes minutes.
+      await new Promise((resolve) => setTimeout(resolve, Math.max(10, (performance.now() - started) / 200)));
     }
     throw new Error("the server did not become ready");
   }
