@@ -41,8 +41,13 @@ export const pipelineTimeoutMs = 10_000;
 export const messageBytesMax = 512 << 20;
 /** Maximum size of the Raft message that precedes a snapshot's database. etcd 3.6: `snapshotLimitByte`. */
 export const snapshotMessageBytesMax = 64 << 20;
-/** Chunk size for reading and sending a snapshot's database. */
-export const snapshotChunkBytes = 256 << 10;
+/**
+ * Chunk sizes for reading and sending a snapshot's database. A chunk takes at least one iteration of the event loop, which on a
+ * busy leader lasts milliseconds, so a fast link needs large ones. A slow link gets small ones, because stalls are timed per chunk.
+ */
+export const snapshotChunkBytes = { slowLink: 256 << 10, fastLink: 2 << 20 };
+/** A link is fast while it takes each chunk within this time. */
+export const snapshotFastChunkMs = 250;
 /** The connection is paused when this many received snapshot bytes are waiting to be written to disk. */
 export const snapshotWaitingBytesMax = 4 << 20;
 /** A snapshot transfer is aborted, and its view of the database released, if the receiver reads nothing for this long. */

@@ -6,6 +6,7 @@
  *
  * Source: etcd rafthttp/snapshot_sender.go.
  */
+import { emptyBytes } from "../base/bytes.ts";
 import { humanSize } from "../base/human-size.ts";
 import type { Url } from "../base/url.ts";
 import { formatId } from "../membership/member.ts";
@@ -22,6 +23,7 @@ import {
   smallBodyBytesMax,
   snapshotBlockingStallMs,
   snapshotChunkBytes,
+  snapshotFastChunkMs,
   snapshotResponseMs,
   snapshotStallMs,
 } from "./limits.ts";
@@ -104,6 +106,7 @@ class Upload {
   #head: ResponseHead | undefined;
   readonly #responseChunks: Uint8Array[] = [];
   #responseBytes = 0;
+  #chunkBytes = snapshotChunkBytes.slowLink;
   #isFinished = false;
 
   constructor({ local, dialer }: PipelineParts, base: Url, message: Message, image: SnapshotImage) {
@@ -141,15 +144,17 @@ class Upload {
       encoder.write(this.#message, encodedMessage, 0);
       let writing = this.#write(connection, encodeChunk(encodedMessage));
       // Each chunk is read while the previous chunk is being sent.
-      let [buffer, previous] = [chunkBuffer(), chunkBuffer()];
+      let [buffer, previous]: Uint8Array[] = [emptyBytes, emptyBytes];
       for (let position = 0; position < this.#image.size && this.#isWriting;) {
-        const readBytes = Math.min(snapshotChunkBytes, this.#image.size - position);
+        const readBytes = Math.min(this.#chunkBytes, this.#image.size - position);
+        const bufferBytes = chunkHeaderBytes + readBytes + chunkTailBytes;
+        if (buffer.length < bufferBytes) buffer = Buffer.allocUnsafeSlow(bufferBytes);
         const target = buffer.subarray(chunkHeaderBytes, chunkHeaderBytes + readBytes);
         const [count] = await Promise.all([this.#image.read(target, position), writing]);
         if (count === 0) throw new Error(`the database image ends at ${position} of ${this.#image.size} bytes`);
         if (!this.#isWriting) return;
         // The connection still references the previous buffer.
-        if (connection.waitingBytes > 0) previous = chunkBuffer();
+        if (connection.waitingBytes > 0) previous = emptyBytes;
         position += count;
         const start = writeChunkHeader(count, buffer, chunkHeaderBytes);
         writing = this.#write(connection, buffer.subarray(start, writeChunkTail(buffer, chunkHeaderBytes + count)));
@@ -170,7 +175,16 @@ class Upload {
 
   async #write(connection: Connection, bytes: Uint8Array): Promise<void> {
     if (this.#head === undefined) this.#exchange.expireIn(snapshotStallMs, "the peer stopped accepting the snapshot");
-    if (connection.write(bytes)) return;
+    const startedMs = this.#clock.monotonic();
+    if (!connection.write(bytes)) await this.#drain();
+    const { slowLink, fastLink } = snapshotChunkBytes;
+    const isFast = this.#clock.monotonic() - startedMs < snapshotFastChunkMs;
+    // Near the quota, one slow chunk aborts the transfer.
+    this.#chunkBytes =
+      isFast && this.#image.blocksWrites?.() !== true ? Math.min(2 * this.#chunkBytes, fastLink) : slowLink;
+  }
+
+  async #drain(): Promise<void> {
     const check = this.#clock.setTicker(() => {
       if (this.#image.blocksWrites?.() !== true) return;
       this.#exchange.fail(new Error("the peer is not accepting the snapshot, and the database needs its pages"));
@@ -202,10 +216,6 @@ class Upload {
     this.#wake();
     this.#settle(outcome);
   }
-}
-
-function chunkBuffer(): Uint8Array {
-  return Buffer.allocUnsafeSlow(chunkHeaderBytes + snapshotChunkBytes + chunkTailBytes);
 }
 
 /** Encodes `payload` as one HTTP chunk. */

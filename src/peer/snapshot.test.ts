@@ -3,7 +3,7 @@ import * as http from "node:http";
 import * as net from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterEach, beforeEach, expect, test } from "vitest";
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { eventually } from "../../test/support/eventually.ts";
 import { localMember, TestPeer } from "../../test/support/peer-cluster.ts";
 import { testPlatform } from "../../test/support/member.ts";
@@ -101,6 +101,26 @@ test("a database of several megabytes is saved completely before Raft receives t
   expect(bytes.every((byte, at) => byte === byteAt(at))).toBe(true);
   expect(b.peer.transport.metrics.of(idA).snapshotsReceived).toBe(1);
   expect(a.peer.transport.metrics.of(idB).snapshotsSent).toBe(1);
+});
+
+test("chunks grow while the link is fast, and are small again while it is slow", async () => {
+  const [a, b] = [await start(idA), await start(idB)];
+  a.peer.transport.addPeer(idB, [b.url]);
+  const image = imageOf(14 << 20);
+  const kibibytes: number[] = [];
+  let [nowMs, stepMs] = [real.clock.monotonic(), 0];
+  const clock = vi.spyOn(real.clock, "monotonic").mockImplementation(() => (nowMs += stepMs));
+  onTestFinished(() => clock.mockRestore());
+  const read: SnapshotImage["read"] = (target, position) => {
+    if (position >= 6 << 20) stepMs = 300;
+    kibibytes.push(target.length >> 10);
+    return image.read(target, position);
+  };
+  a.peer.transport.sendSnapshot(snapshotMessage(0x2a), { ...image, read });
+  await eventually("the snapshot is reported", () => a.peer.snapshots.length > 0);
+  expect([kibibytes[0] < 2048, Math.max(...kibibytes), kibibytes.at(-2)]).toEqual([true, 2048, 256]);
+  const bytes = readFileSync(join(b.directory, "000000000000002a.snap.db"));
+  expect([bytes.length, bytes.every((byte, at) => byte === byteAt(at))]).toEqual([image.size, true]);
 });
 
 test("a truncated image leaves no file and is reported as failed", async () => {
