@@ -106,6 +106,11 @@ export class RunningCluster {
     return this.#members.map(({ server }) => server.pid);
   }
 
+  /** In the order of {@link ports}. */
+  get dataDirs(): readonly string[] {
+    return this.#members.map(({ folder }) => join(folder, "data"));
+  }
+
   get hasCrashed(): boolean {
     return this.#members.some(({ server }) => server.hasCrashed);
   }

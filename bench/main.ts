@@ -9,6 +9,7 @@ import { bursts } from "./bursts/compare.ts";
 import { client } from "./client.ts";
 import { help, parseCommandLine } from "./command-line.ts";
 import { faults } from "./faults/compare.ts";
+import { follower } from "./follower.ts";
 import { kubernetes } from "./kubernetes/compare.ts";
 import { leases } from "./leases.ts";
 import { limits } from "./limits.ts";
@@ -37,6 +38,7 @@ const implementations: { [Name in ScenarioName]: (options: OptionsOf<Name>) => P
   faults,
   "slow-disks": slowDisks,
   operations,
+  follower,
   large,
   size,
   maintenance,

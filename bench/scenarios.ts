@@ -169,6 +169,18 @@ export const scenarios = {
       contender,
     },
   },
+  follower: {
+    summary: "Lag, CPU time and memory of `quorate backup follow`, and its effect on upstream's latency",
+    options: {
+      members: withDefault(oneOf(1, 3), 3),
+      megabytes: withDefault(positive, 350),
+      rate: withDefault(positive, 500),
+      seconds: withDefault(positive, 15),
+      rounds,
+      go,
+      json,
+    },
+  },
   large: {
     summary: "Reads, snapshot, restart and compaction of a database of large values",
     options: {
