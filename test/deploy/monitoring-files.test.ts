@@ -60,7 +60,7 @@ test("panels do not overlap, and every selector is limited to the chosen cluster
   );
   expect(new Set(cells).size).toBe(cells.length);
   for (const { expr } of panels.flatMap(({ targets = [] }) => targets)) {
-    const rest = expr.replace(/\w+\{job="\$job", cluster=~"\$cluster", namespace=~"\$namespace".*?\}/g, "");
+    const rest = expr.replace(/\w+\{job="\$job(-backup)?", cluster=~"\$cluster", namespace=~"\$namespace".*?\}/g, "");
     expect(rest).not.toMatch(/\b(up\b|etcd_|quorate_|process_|grpc_server_)/);
   }
 });

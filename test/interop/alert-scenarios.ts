@@ -60,6 +60,12 @@ function scenario(name: string, members: Record<string, string>, alerts: string[
   return { name, series: { ...cluster({ a: "+", b: "+", c: "+", ...members }), ...more }, alerts };
 }
 
+/** A job of backup followers, with the lag of each. */
+function followers(name: string, alerts: string[], ...lags: string[]): Scenario {
+  const series = Object.fromEntries(lags.map((lag, at) => [`quorate_backup_lag_seconds{instance="f${at}"}`, lag]));
+  return { name, series, alerts };
+}
+
 /** The indexes of these members stop after ten minutes. */
 function stalled(...ids: string[]): Series {
   return Object.fromEntries(
@@ -148,5 +154,11 @@ export const scenarios: readonly Scenario[] = [
     ["DatabaseFillingUp"],
     databases({ a: perMinute(3, 500), c: "_x30 1 596+3x9" }),
   ),
+  followers("backup followers are healthy", [], steady(1), steady(0)),
+  followers("one backup follower is cut off", [], perMinute(60), steady(0)),
+  followers("one backup follower stops", [], "0 0 stale", steady(0)),
+  followers("the backup followers restart", [], "0 0 stale _ 0+0x36", "0 0 stale _ 0+0x36"),
+  followers("no backup follower can upload", ["BackupLagging"], perMinute(60), perMinute(60)),
+  followers("all backup followers stop", ["BackupMissing"], "0 0 stale", "0 0 stale"),
   scenario("writes hang for another reason", {}, ["WritesStalled"], stalled("a", "b", "c")),
 ];

@@ -117,6 +117,8 @@ export const nightlyFiles: readonly string[] = [
   "test/upgrade/rolling.test.ts",
   // test/control-plane/authentication.test.ts, test/process/prefix-quotas.test.ts, test/tls/audit-log.test.ts
   "test/control-plane/tenants.test.ts",
+  // test/interop/alert-rules.test.ts
+  "test/interop/follower/monitoring.test.ts",
   // sim/apply-ahead/comparison.integration.test.ts
   "sim/apply-ahead/comparison.long.test.ts",
 ];

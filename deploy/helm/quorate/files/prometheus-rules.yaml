@@ -1,6 +1,7 @@
 # Prometheus alert rules for quorate. See docs/operations/monitoring.md.
 #
 # A cluster is the set of targets with equal `job`, `cluster` and `namespace` labels; the last two are optional.
+# Backup followers need a job of their own.
 # Rules on etcd_* metrics also cover upstream members. Each runbook_url is relative to the installation, such as /opt/quorate.
 groups:
   - name: quorate-availability
@@ -528,10 +529,13 @@ groups:
             or label_replace(quorate_backup_last_success_timestamp_seconds, "kind", "scheduled", "", "")
           )
 
+      # Silent for a cluster that is shut down or has no leader. A job of backup followers has no etcd_* metrics.
       - alert: QuorateBackupMissing
         expr: |
           max_over_time(quorate:backup_configured[7d]) unless quorate:backup_configured
-          and on (cluster, namespace, job) max_over_time(etcd_server_has_leader[5m]) == 1
+          unless on (cluster, namespace, job) (
+            last_over_time(etcd_server_has_leader[7d]) unless on (cluster, namespace, job) max_over_time(etcd_server_has_leader[5m]) == 1
+          )
         for: 30m
         labels:
           severity: critical
@@ -542,7 +546,7 @@ groups:
       - alert: QuorateBackupLagging
         expr: |
           min by (cluster, namespace, job) (quorate_backup_lag_seconds) > 60
-          and on (cluster, namespace, job) etcd_server_has_leader == 1
+          unless max by (cluster, namespace, job) (etcd_server_has_leader) == 0
         for: 5m
         labels:
           severity: warning
