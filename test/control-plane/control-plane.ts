@@ -9,6 +9,8 @@ import { kubernetesProgram } from "../kubernetes/programs.ts";
 import { removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
 
 export interface ControlPlaneOptions {
+  /** The members' program. Default: quorate. */
+  readonly etcd?: string;
   readonly memberFlags?: readonly string[];
   readonly apiServerFlags?: readonly string[];
   /** The value of `--controllers`; false starts no controller manager. Default: all. */
@@ -31,12 +33,17 @@ export class ControlPlane {
     this.#controllers = controllers;
   }
 
-  static async start({ memberFlags, apiServerFlags, controllers }: ControlPlaneOptions = {}): Promise<ControlPlane> {
+  static async start({
+    etcd,
+    memberFlags,
+    apiServerFlags,
+    controllers,
+  }: ControlPlaneOptions = {}): Promise<ControlPlane> {
     const folder = temporaryFolder();
     let members: Members | undefined;
     let plane: ControlPlane | undefined;
     try {
-      members = await Members.start(folder, memberFlags);
+      members = await Members.start(folder, memberFlags, {}, 3, etcd);
       const apiServer = await ApiServer.start(folder, members, apiServerFlags);
       plane = new ControlPlane(folder, members, apiServer, controllers || ["*"]);
       await retryUntil("the default namespace exists", () => apiServer.client.do("GET", "/api/v1/namespaces/default"));

@@ -1,4 +1,4 @@
-/** A cluster of quorate members with client and peer TLS, and certificates like kubeadm's. */
+/** A cluster of quorate or upstream members with client and peer TLS, and certificates like kubeadm's. */
 import { mkdtempSync, writeFileSync } from "node:fs";
 import { Agent } from "node:https";
 import { join } from "node:path";
@@ -26,12 +26,20 @@ export class Members {
   readonly #cluster: TestCluster;
   readonly #flags: readonly string[];
   readonly #env: Readonly<Record<string, string>>;
+  readonly #command: string | undefined;
   readonly #removed = new Set<number>();
   readonly #agent = new Agent({ keepAlive: true });
   /** The latest process of each member. */
   readonly #running: ServerProcess[] = [];
 
-  private constructor(cluster: TestCluster, tls: ClusterTls, flags: readonly string[], env: Record<string, string>) {
+  private constructor(
+    cluster: TestCluster,
+    tls: ClusterTls,
+    flags: readonly string[],
+    env: Record<string, string>,
+    command: string | undefined,
+  ) {
+    this.#command = command;
     this.#cluster = cluster;
     this.authority = tls.authority;
     this.client = tls.client;
@@ -39,12 +47,16 @@ export class Members {
     this.#env = env;
   }
 
-  /** @param flags - `{name}` in them stands for the name of each member. */
+  /**
+   * @param flags - `{name}` in them stands for the name of each member.
+   * @param command - the members' program; quorate by default.
+   */
   static async start(
     folder: string,
     flags: readonly string[] = [],
     env: Record<string, string> = {},
     memberCount = 3,
+    command?: string,
   ): Promise<Members> {
     const authority = new CertificateAuthority(folder, "etcd-ca");
     const names = ["DNS:localhost", "IP:127.0.0.1"];
@@ -52,7 +64,7 @@ export class Members {
     const tls = { authority, server, client: authority.sign("kube-apiserver-etcd-client") };
     const data = mkdtempSync(join(folder, "data-"));
     const cluster = await TestCluster.plan(memberCount, { folder: data, tls, nameOf: (index) => `m${index}` });
-    const members = new Members(cluster, tls, flags, env);
+    const members = new Members(cluster, tls, flags, env, command);
     await Promise.all(cluster.members.map((_, index) => members.restart(index)));
     return members;
   }
@@ -155,7 +167,7 @@ export class Members {
   async restart(index: number): Promise<void> {
     const member = this.#cluster.members[index];
     const flags = this.#flags.map((flag) => flag.replace("{name}", member.name));
-    this.#running[index] = this.#cluster.launch(member, { flags, env: this.#env });
+    this.#running[index] = this.#cluster.launch(member, { command: this.#command, flags, env: this.#env });
     await this.#running[index].ready();
   }
 
