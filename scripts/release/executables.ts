@@ -9,7 +9,12 @@ import type { Runtime } from "./runtime.ts";
 export function writeExecutables(source: string, runtime: Runtime, folder: string): void {
   const { bin } = JSON.parse(readFileSync(join(source, "package.json"), "utf8")) as { bin: object };
   run(["sh", "deploy/make-executables.sh", runtime.program, resolve(folder), ...Object.keys(bin)], { cwd: source });
-  for (const file of ["LICENSE", "dist/THIRD-PARTY-LICENSES.txt", "deploy/etcd.service"]) {
+  for (const file of [
+    "LICENSE",
+    "dist/THIRD-PARTY-LICENSES.txt",
+    "deploy/etcd.service",
+    "deploy/quorate-backup.service",
+  ]) {
     cpSync(join(source, file), join(folder, basename(file)));
   }
   for (const name of ["docs", "CHANGELOG.md", "SECURITY.md"])

@@ -1,7 +1,7 @@
 /** The files in deploy/: they parse, fit together, and a member runs with exactly the flags of the pod, certificates included. */
 import { spawn, spawnSync } from "node:child_process";
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { parse } from "yaml";
 import { parseArguments } from "../../src/embed/settings/parse.ts";
@@ -162,21 +162,24 @@ test.each<{ name: string; data: string[]; env?: Record<string, string>; dropIn?:
   expect(stderr).toContain(error ?? "");
 });
 
-test.skipIf(!hasSystemd)("systemd finds nothing wrong with the unit (skipped without systemd-analyze)", () => {
-  const folder = temporaryFolder();
-  try {
-    const path = join(folder, "etcd.service");
-    // The program is where this tree has it, and the user one that exists.
-    const unit = file("deploy/etcd.service").replaceAll("/usr/local/bin/etcd", program("etcd"));
-    writeFileSync(path, unit.replace("User=etcd", "User=root").replace("Group=etcd", "Group=root"));
-    const verified = runSync("systemd-analyze", ["verify", "--man=no", path]);
-    // It reads all units of the machine; what it says of others does not count.
-    const own = (verified.stdout + verified.stderr).split("\n").filter((line) => line.includes("etcd.service"));
-    expect(own).toEqual([]);
-  } finally {
-    removeFolder(folder);
-  }
-});
+test.skipIf(!hasSystemd).each(["etcd.service", "quorate-backup.service"])(
+  "systemd finds nothing wrong with %s (skipped without systemd-analyze)",
+  (name) => {
+    const folder = temporaryFolder();
+    try {
+      const path = join(folder, name);
+      // The program is where this tree has it, and the user one that exists.
+      const unit = file(`deploy/${name}`).replaceAll("/usr/local/bin", dirname(program("etcd")));
+      writeFileSync(path, unit.replace("User=etcd", "User=root").replace("Group=etcd", "Group=root"));
+      const verified = runSync("systemd-analyze", ["verify", "--man=no", path]);
+      // It reads all units of the machine; what it says of others does not count.
+      const own = (verified.stdout + verified.stderr).split("\n").filter((line) => line.includes(name));
+      expect(own).toEqual([]);
+    } finally {
+      removeFolder(folder);
+    }
+  },
+);
 
 test("the image is built from what the build needs, and has the programs where the pod looks for them", () => {
   const dockerfile = file("deploy/Dockerfile");
@@ -208,6 +211,7 @@ test("the package holds what it needs to run, and the files to deploy it", () =>
   expect(paths).toContain("dist/tools/commit.txt");
   expect(paths.filter((path) => path.includes("v8cache"))).toEqual([]);
   expect(paths).toEqual(expect.arrayContaining(["deploy/etcd.service", "deploy/etcd.yaml", "deploy/Dockerfile"]));
+  expect(paths).toEqual(expect.arrayContaining(["deploy/quorate-backup.service", "deploy/quorate-backup.yaml"]));
   expect(paths).toEqual(expect.arrayContaining(["deploy/prometheus-rules.yaml", "deploy/grafana-dashboard.json"]));
   expect(paths).toEqual(expect.arrayContaining(citedPages().map((link) => link.split("#")[0])));
   expectManual(root);
@@ -217,7 +221,7 @@ test("the package holds what it needs to run, and the files to deploy it", () =>
   expect(new Set(built)).toEqual(new Set(["tools", "library", "sbom.cdx.json", "THIRD-PARTY-LICENSES.txt"]));
 });
 
-test.each(["deploy/Dockerfile", "deploy/etcd.yaml", "docs/operations/deployment.md"])(
+test.each(["deploy/Dockerfile", "deploy/etcd.yaml", "deploy/quorate-backup.yaml", "docs/operations/deployment.md"])(
   "the image tags in %s carry both versions",
   (name) => {
     const tags = file(name).match(/(?<=quorate\/etcd:|imageTag: )[\w.-]+/g);
