@@ -128,7 +128,9 @@ test.each(releasesOr("3.7"))(
     await apiServer.restart();
 
     expect(await contents()).toEqual(chosen);
-    expect(Number((await addConfigMap("new")).metadata.resourceVersion)).toBeGreaterThan(Number(lastRevision));
+    await addConfigMap("new");
+    const { metadata } = await api.do("GET", `${shop}/configmaps/new`);
+    expect(Number(metadata.resourceVersion)).toBeGreaterThan(Number(lastRevision));
     const hashes = async (): Promise<string[]> =>
       (await members.run("etcdctl", "endpoint", "hashkv")).trim().split("\n");
     await eventually(
