@@ -76,7 +76,7 @@ test.each(releasesOr("3.7"))(
     await backedUp();
     await api.create("/api/v1/namespaces", { metadata: { name: "shop" } });
     for (let number = 0; number < 20; number++) await addConfigMap(`settings-${number}`);
-    await api.create(`${shop}/secrets`, { metadata: { name: "password" }, stringData: { password: "secret" } });
+    await api.create(`${shop}/secrets`, { metadata: { name: "password" }, data: { password: btoa("secret") } });
     const original = await contents();
     expect(original).toHaveLength(21);
 
