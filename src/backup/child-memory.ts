@@ -20,10 +20,12 @@ export interface WatchedChild {
 
 export class ChildMemory {
   readonly #limitBytes: number;
+  readonly #parent: string;
   readonly #children = new Set<WatchedChild>();
 
-  /** @param limitBytes - undefined for no limit. */
-  constructor(limitBytes?: number) {
+  /** @param limitBytes - undefined for no limit. @param parent - names this process in an error. */
+  constructor(limitBytes?: number, parent = "the member") {
+    this.#parent = parent;
     this.#limitBytes = limitBytes ?? Infinity;
   }
 
@@ -61,7 +63,7 @@ export class ChildMemory {
     if (neededBytes <= this.#limitBytes) return undefined;
     const [needed, limit] = [neededBytes, this.#limitBytes].map((bytes) => Math.ceil(bytes / 2 ** 20));
     return new MemoryLimitError(
-      `with a child process, the member needs at least ${needed} MiB, but its memory limit is ${limit} MiB`,
+      `with a child process, ${this.#parent} needs at least ${needed} MiB, but its memory limit is ${limit} MiB`,
     );
   }
 }

@@ -8,6 +8,8 @@ import type { AppliedEntry, Replica } from "./replica.ts";
 /** Only a replica that is far behind has more unconfirmed entries. Their times are unknown anyway, so they get no marks. */
 const waitingBytesMax = 16 << 20;
 const entryOverheadBytes = 128;
+/** As many as a member keeps in memory. */
+const recentEntries = 5_000;
 
 export class ConfirmedLog implements CommittedLog {
   onApplied: ((entry: Entry) => void) | undefined = undefined;
@@ -28,8 +30,10 @@ export class ConfirmedLog implements CommittedLog {
     this.#write = { index: 0, revision: replica.store.currentRevision };
   }
 
-  /** All entries are in the WAL. */
-  readonly firstIndexInMemory = 0;
+  /** None is in memory. The uploader needs only an index from which recent entries are readable. */
+  get firstIndexInMemory(): number {
+    return Math.max(1, this.index - recentEntries);
+  }
 
   /** Adds what the replica has just applied. */
   append(applied: readonly AppliedEntry[]): void {

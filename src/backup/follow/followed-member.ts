@@ -5,6 +5,7 @@
  *     WAL ──committed──► replica ──confirmed by the member──► uploader
  */
 import { join } from "node:path";
+import { formatId } from "../../membership/member.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { sleep } from "../../platform/sleep.ts";
 import type { LogPosition } from "../../storage/wal/committed-reader.ts";
@@ -12,7 +13,6 @@ import type { Member } from "../../wire/gen/etcdserverpb/rpc.ts";
 import type { BackupTool } from "../backup-tool.ts";
 import type { Peers } from "../continuous/peers.ts";
 import type { BaseJob, SourceMember } from "../continuous/source.ts";
-import { formatId } from "../../membership/member.ts";
 import { readOrigin } from "../repository/origin.ts";
 import type { TakenBackup } from "../take-backup.ts";
 import { ConfirmedLog } from "./confirmed-log.ts";
@@ -42,6 +42,8 @@ export interface FollowedParts {
   readonly tool: BackupTool;
   readonly identity: MemberIdentity;
 }
+
+export type PollResult = "current" | "behind" | "replaced";
 
 export class FollowedMember implements SourceMember {
   readonly platform: Platform;
@@ -102,10 +104,10 @@ export class FollowedMember implements SourceMember {
   };
 
   /**
-   * @returns `behind` if more entries are ready, and `replaced` if another member serves the endpoint.
+   * @returns `behind` if more entries are ready, and `replaced` if the endpoint no longer has this WAL's IDs or entries.
    * @throws {ReplicaError} or an {Error} that a later poll may not have.
    */
-  async poll(): Promise<"current" | "behind" | "replaced"> {
+  async poll(): Promise<PollResult> {
     const { endpoint, wal, replica } = this.#parts;
     const wasContinuous = this.#isContinuous;
     const startedMs = this.platform.clock.monotonic();
@@ -114,14 +116,13 @@ export class FollowedMember implements SourceMember {
     if (status.memberId !== this.memberId || status.clusterId !== this.clusterId) return "replaced";
     this.#leaderId = status.leaderId;
     await (wasContinuous ? wal.requireUnchanged() : this.#resume());
+    if (status.appliedIndex < replica.position.index) return "replaced";
     if (this.#members.length === 0) await this.#listMembers(false);
     const hasMore = await this.#apply(status);
     const { index } = replica.position;
-    if (index <= status.appliedIndex) {
-      if (index > this.committedLog.index) this.committedLog.confirm(await this.#check.compareRevisions(status));
-      await this.#check.compareHashes();
-    }
-    if (index >= status.appliedIndex) this.#caughtUpMs = startedMs;
+    if (index > this.committedLog.index) this.committedLog.confirm(await this.#check.compareRevisions(status));
+    await this.#check.compareHashes();
+    if (index === status.appliedIndex) this.#caughtUpMs = startedMs;
     this.#isContinuous = true;
     return hasMore ? "behind" : "current";
   }
@@ -177,9 +178,10 @@ export class FollowedMember implements SourceMember {
     return term;
   }
 
-  /** @param giveUp - ends the wait by throwing. */
+  /** Resolves when the entry is confirmed, and a poll since this call has found the same history. @param giveUp - ends the wait by throwing. */
   async #whenConfirmed(index: number, giveUp: () => void): Promise<void> {
-    while (this.committedLog.index < index) {
+    const sinceMs = this.platform.clock.monotonic();
+    while (this.committedLog.index < index || this.#caughtUpMs < sinceMs) {
       giveUp();
       await sleep(this.platform.clock, waitPauseMs);
     }

@@ -4,6 +4,7 @@
  */
 import { InvariantError } from "../../base/assert.ts";
 import { Backoff } from "../../base/backoff.ts";
+import { CorruptionError } from "../../base/corruption.ts";
 import { messageOf } from "../../base/errors.ts";
 import { formatId } from "../../membership/member.ts";
 import type { Logger } from "../../platform/logger.ts";
@@ -14,7 +15,7 @@ import type { Parent } from "../backup-tool.ts";
 import type { BackupHost } from "../continuous/context.ts";
 import { ContinuousBackup } from "../continuous/continuous-backup.ts";
 import { checkMember } from "./check-member.ts";
-import { FollowedMember } from "./followed-member.ts";
+import { FollowedMember, type PollResult } from "./followed-member.ts";
 import { FollowerStatus } from "./follower-status.ts";
 import type { MemberEndpoint, MemberIdentity } from "./member-endpoint.ts";
 import { MemberWal } from "./member-wal.ts";
@@ -23,7 +24,8 @@ import { type Replica, ReplicaError } from "./replica.ts";
 import { WorkDirectory } from "./work-directory.ts";
 
 const pollMs = 100;
-const retryMs = 500;
+/** A start reads up to a whole WAL segment. */
+const retryMs = { poll: 500, start: 3_000 };
 const repeatedErrorMs = 60_000;
 /** Between two snapshots for a replica, so that one that fails again and again does not burden the member. */
 const snapshotPauseMs = { first: 1_000, max: 600_000 };
@@ -64,8 +66,10 @@ export class Follower {
     while (!signal.aborted) {
       try {
         await this.#followWithReplica(signal);
+        await this.#pause(retryMs.poll, signal);
       } catch (error) {
-        await this.#pauseAfter(error, signal);
+        this.#report(error, signal);
+        await this.#pause(retryMs.start, signal);
       }
     }
   }
@@ -93,14 +97,15 @@ export class Follower {
     const { platform, endpoint } = this.#options;
     const { clock } = platform;
     await this.#work.requireSpace(databaseBytes, true);
-    for (; clock.monotonic() < this.#nextSnapshotMs; signal.throwIfAborted()) await sleep(clock, pollMs);
+    await this.#pause(this.#nextSnapshotMs - clock.monotonic(), signal);
+    signal.throwIfAborted();
     this.#log.info("downloading a snapshot for the replica", { size: databaseBytes });
     return this.#work
       .createReplica(endpoint, wal, signal)
       .finally(() => (this.#nextSnapshotMs = clock.monotonic() + this.#snapshotPause.nextMs()));
   }
 
-  /** Returns when `signal` is aborted, or another member serves the endpoint. @throws {ReplicaError} */
+  /** Returns when `signal` is aborted, or the member must be checked again. @throws {ReplicaError} */
   async #follow(
     identity: MemberIdentity,
     wal: MemberWal,
@@ -130,7 +135,7 @@ export class Follower {
           backup.start();
           this.status.attach(backup, member);
         }
-        if (result === "current" && !signal.aborted) await sleep(clock, pollMs);
+        if (result !== "behind") await this.#pause(result === "failed" ? retryMs.poll : pollMs, signal);
       }
     } finally {
       this.status.detach();
@@ -145,7 +150,7 @@ export class Follower {
     member: FollowedMember,
     backup: ContinuousBackup | undefined,
     signal: AbortSignal,
-  ): Promise<"current" | "behind" | "replaced" | "failed"> {
+  ): Promise<PollResult | "failed"> {
     try {
       const result = await member.poll();
       if (this.status.failure !== undefined) this.#log.info("the member can be followed again");
@@ -155,7 +160,9 @@ export class Follower {
     } catch (error) {
       if (error instanceof HashMismatchError) await this.#recordMismatch(error, backup, signal);
       if (error instanceof ReplicaError) throw error;
-      await this.#pauseAfter(error, signal);
+      // The WAL's readers stop at a corrupt record without an error.
+      if (error instanceof CorruptionError) throw new ReplicaError(error.message, { cause: error });
+      this.#report(error, signal);
       return "failed";
     }
   }
@@ -171,12 +178,13 @@ export class Follower {
       try {
         return await backup?.recordMismatch(error.matchedRevision);
       } catch (failure) {
-        await this.#pauseAfter(failure, signal);
+        this.#report(failure, signal);
+        await this.#pause(retryMs.poll, signal);
       }
     }
   }
 
-  async #pauseAfter(error: unknown, signal: AbortSignal): Promise<void> {
+  #report(error: unknown, signal: AbortSignal): void {
     if (error instanceof InvariantError) throw error;
     if (signal.aborted) return;
     const { clock } = this.#options.platform;
@@ -185,6 +193,11 @@ export class Follower {
       this.#loggedMs = clock.monotonic();
       this.#log.error("cannot follow the member; retrying", { error });
     }
-    await sleep(clock, retryMs);
+  }
+
+  /** Ends early when `signal` is aborted. */
+  async #pause(durationMs: number, signal: AbortSignal): Promise<void> {
+    for (let restMs = durationMs; restMs > 0 && !signal.aborted; restMs -= pollMs)
+      await sleep(this.#options.platform.clock, Math.min(restMs, pollMs));
   }
 }

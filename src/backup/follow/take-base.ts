@@ -20,7 +20,7 @@ export interface BaseParts extends Pick<SourceMember, "platform" | "membership">
   readonly replica: Replica;
   readonly check: ReplicaCheck;
   readonly tool: BackupTool;
-  /** Resolves when the uploader may see the entry at `index`. */
+  /** Resolves when the uploader may see the entry at `index`, and the member still has the same history. */
   readonly whenConfirmed: (index: number) => Promise<void>;
 }
 
@@ -55,7 +55,7 @@ async function takeCopy(parts: BaseParts, part: string, scratch: string, signal:
   await endpoint.download(part, signal);
   const timeMs = platform.clock.now();
   const index = await indexOf(platform, part);
-  // The snapshot belongs to the timeline only if the member has not been restored meanwhile. A poll would notice that.
+  // The snapshot belongs to the timeline only if the member has not been restored meanwhile.
   await parts.whenConfirmed(index);
   const copy = await tool.verify(part, scratch, signal);
   const own = await replica.hash(copy.hashRevision, signal);

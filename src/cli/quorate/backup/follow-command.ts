@@ -18,6 +18,7 @@ export const followCommand: Command = {
   exitCodes: {
     0: "The follower was stopped by a signal.",
     1: "The member, the repository, the work directory or the --listen address cannot be used. Nothing was written.",
+    2: "The login failed. Nothing was written.",
   },
   ignoresOtherFormats: true,
   flags: [

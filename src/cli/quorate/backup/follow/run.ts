@@ -33,7 +33,7 @@ export async function runFollower(invocation: Invocation): Promise<void> {
   const endpoint = new MemberEndpoint(platform, await context.connect());
   await request(checkMember(platform, endpoint, walDir));
   await request(checkStore(platform, settings.location));
-  const memory = new ChildMemory(cgroupMemoryLimit());
+  const memory = new ChildMemory(cgroupMemoryLimit(), "the follower");
   const follower = new Follower({
     ...options,
     platform,
@@ -48,7 +48,7 @@ export async function runFollower(invocation: Invocation): Promise<void> {
     platform.log.info("starting the backup follower", {
       "wal-dir": walDir,
       "work-dir": workDir,
-      listen: server?.address(),
+      listen: flags.text("listen"),
     });
     await follower.run(untilSignal()).finally(() => lock.release());
   } finally {
