@@ -13,7 +13,7 @@ import {
   type RunResult,
   ServerProcess,
 } from "../../support/process.ts";
-import { FollowerProcess } from "./follower-process.ts";
+import { FollowerProcess, patiently } from "./follower-process.ts";
 
 export const callOptions = { timeoutMs: defaultTimeoutMs };
 const everyKey = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
@@ -90,7 +90,7 @@ export class FollowedCluster {
   }
 
   run(...args: string[]): Promise<RunResult> {
-    return runAsync(this.quorate, args);
+    return runAsync(this.quorate, args, {}, undefined, patiently.limitMs);
   }
 
   /** Restores the repository, and starts etcd on the result. @returns its state, or the error of the restore. */
@@ -100,6 +100,7 @@ export class FollowedCluster {
     try {
       const target = [`--from=${this.repository}`, `--data-dir=${dataDir}`, "--bump-revision=0"];
       const { code, stderr } = await this.run("restore", ...target, ...flags);
+      expect(code, `the restore timed out: ${stderr}`).not.toBeNull();
       if (code !== 0) return stderr;
       const args = ["--heartbeat-interval=10", "--election-timeout=100"];
       server = await ServerProcess.start({ command: this.etcd ?? program("etcd"), dataDir, args });

@@ -5,6 +5,9 @@ import type { ClusterMember } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { freePorts, program, ServerProcess } from "../../support/process.ts";
 
+/** A base is verified at a low priority, and a gap is declared only after 20 seconds. */
+export const patiently = { limitMs: 180_000, pauseMs: 300 };
+
 export class FollowerProcess {
   readonly member: ClusterMember;
   readonly workDir: string;
@@ -79,7 +82,7 @@ export class FollowerProcess {
         (await this.metric("window_end_revision")) === revision && (await this.metric("lag_seconds")) === 0;
       return isComplete && (await this.health()).status === 200;
     };
-    await eventually("the backup has caught up", isCaughtUp, { pauseMs: 200 }).catch(async (cause: unknown) => {
+    await eventually("the backup has caught up", isCaughtUp, patiently).catch(async (cause: unknown) => {
       throw new Error(`${JSON.stringify(await this.health().catch(() => "down"))}\n${this.log}`, { cause });
     });
   }

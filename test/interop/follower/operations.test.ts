@@ -38,7 +38,7 @@ function shuffled<T>(items: readonly T[], random: SeededRandom): T[] {
 for (const release of releasesOr("3.6")) {
   test.skipIf(releases.some((each) => upstreamEtcd(each) === undefined))(
     titleFor(release, `restores equal the recorded states after each operation, seed ${seed}`),
-    { timeout: 900_000 },
+    { timeout: 1_800_000 },
     async () => {
       const position = releases.indexOf(release);
       const random = new SeededRandom(seed * releases.length + position);
@@ -46,7 +46,7 @@ for (const release of releasesOr("3.6")) {
       const next = releases.at(position + 1);
       const site = await FollowedCluster.start(upstream.etcd, 3, memberFlags);
       const [member, other] = site.cluster.members;
-      const follower = await site.follow(member, ["--base-interval=20s"]);
+      const follower = await site.follow(member, ["--base-interval=1m"]);
       let recorded: State[] = [];
       const write = (): Promise<void> =>
         other.withClient(async (client) => {

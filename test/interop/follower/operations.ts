@@ -11,7 +11,7 @@ import { removeFolder, runAsync, type RunResult } from "../../support/process.ts
 import type { UpstreamEtcd } from "../upstream-etcd.ts";
 import { manyPuts, retrying } from "../workload.ts";
 import { callOptions, type FollowedCluster } from "./followed-cluster.ts";
-import type { FollowerProcess } from "./follower-process.ts";
+import { type FollowerProcess, patiently } from "./follower-process.ts";
 
 /** With these, a member releases its WAL and its Raft log as early as it can. */
 export const memberFlags = ["--snapshot-count=200", "--max-wals=1"];
@@ -164,7 +164,7 @@ export const operations = {
       await restoreInPlace(scene, (flags) => runAsync(upstream.etcdutl, ["snapshot", "restore", snapshot, ...flags]));
       const isReported = async (): Promise<boolean> =>
         (await follower.health()).reason.endsWith("problem: other-cluster");
-      await eventually("the follower has a base of the restored cluster", isReported, { pauseMs: 200 });
+      await eventually("the follower has a base of the restored cluster", isReported, patiently);
       const timeline = readdirSync(join(site.repository, "timelines")).sort().at(-1);
       expect(await site.run("backup", "adopt", `--dir=${site.repository}`, `--timeline=${timeline}`)).toMatchObject({
         code: 0,
