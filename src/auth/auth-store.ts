@@ -5,6 +5,7 @@
  */
 import { asBuffer, compareBytes, equalBytes } from "../base/bytes.ts";
 import { goSortInSteps } from "../base/go-sort.ts";
+import { ShardedMap } from "../base/sharded-map.ts";
 import { runToCompletion, type Steps, WorkMeter } from "../base/steps.ts";
 import { buckets } from "../storage/backend/bucket.ts";
 import { EtcdError } from "../wire/errors.ts";
@@ -66,7 +67,7 @@ export class AuthStore implements AuthState {
   readonly tokens: Tokens;
   readonly meter: WorkMeter;
   readonly authorizer: Authorizer;
-  #roles = new Map<string, RoleAccess>();
+  #roles = new ShardedMap<string, RoleAccess>();
   readonly #backend: AuthBackend;
   readonly #options: AuthStoreOptions;
   #isEnabled = false;
@@ -94,12 +95,12 @@ export class AuthStore implements AuthState {
   }
 
   /** Reads the roles of a database that is not in use yet, for {@link reload}. */
-  prepare(reader: AuthReader): Steps<Map<string, RoleAccess>> {
+  prepare(reader: AuthReader): Steps<ShardedMap<string, RoleAccess>> {
     return loadRoleAccess(reader, this.meter);
   }
 
   /** Reloads the state after a snapshot has replaced the database. */
-  reload(roles: Map<string, RoleAccess>): void {
+  reload(roles: ShardedMap<string, RoleAccess>): void {
     this.#roles = roles;
     // The entries that the snapshot covers may have changed a password or deleted a user.
     if (readRevision(this.#backend) !== this.#revision) this.tokens.invalidateAll();

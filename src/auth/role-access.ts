@@ -1,5 +1,6 @@
 /** The keys that each role may read and write. Users share these sets, so a permission change rebuilds only one role. */
 import { copyBytes, emptyBytes, isOpenEnded } from "../base/bytes.ts";
+import { ShardedMap } from "../base/sharded-map.ts";
 import { runToCompletion, type Steps, WorkMeter } from "../base/steps.ts";
 import { buckets } from "../storage/backend/bucket.ts";
 import { type Permission, Permission_Type as PermissionType } from "../wire/gen/authpb/auth.ts";
@@ -81,8 +82,8 @@ function* grantedFor(type: PermissionType, permissions: readonly Permission[], m
 }
 
 /** All roles of a database, by name. */
-export function* loadRoleAccess(reader: AuthReader, meter: WorkMeter): Steps<Map<string, RoleAccess>> {
-  const roles = new Map<string, RoleAccess>();
+export function* loadRoleAccess(reader: AuthReader, meter: WorkMeter): Steps<ShardedMap<string, RoleAccess>> {
+  const roles = new ShardedMap<string, RoleAccess>();
   for (const name of yield* readNames(reader, buckets.authRoles, meter)) {
     const role = yield* readRole(reader, name, meter);
     if (role !== undefined) roles.set(name, yield* buildRoleAccess(role.keyPermission, meter));

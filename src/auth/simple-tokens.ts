@@ -7,6 +7,7 @@
  * addition removes expired tokens. A Map's own order would make a use cost time in proportion to the number of tokens,
  * because V8 steps over deleted entries until it rehashes. Source: etcd server/auth/simple_token.go.
  */
+import { ShardedMap } from "../base/sharded-map.ts";
 import type { Caller } from "./caller.ts";
 import type { TokenAssignment, Tokens } from "./tokens.ts";
 
@@ -35,7 +36,7 @@ interface TokenEntry {
 export class SimpleTokens implements Tokens {
   readonly #options: SimpleTokensOptions;
   readonly #ttlMs: number;
-  readonly #entries = new Map<string, TokenEntry>();
+  #entries = new ShardedMap<string, TokenEntry>();
   /** The ends of the list of all entries. Invariant: it is ascending by expiry. */
   #oldest: TokenEntry | undefined;
   #newest: TokenEntry | undefined;
@@ -98,7 +99,7 @@ export class SimpleTokens implements Tokens {
   }
 
   invalidateAll(): void {
-    this.#entries.clear();
+    this.#entries = new ShardedMap();
     this.#oldest = undefined;
     this.#newest = undefined;
   }

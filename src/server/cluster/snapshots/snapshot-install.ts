@@ -10,6 +10,7 @@
  * memory then. The switch itself takes one event loop iteration, so that no read sees half of it. Source: etcd
  * server/etcdserver/server.go, `applySnapshot`.
  */
+import type { ShardedMap } from "../../../base/sharded-map.ts";
 import { join } from "node:path";
 import type { RoleAccess } from "../../../auth/role-access.ts";
 import { promised } from "../../../base/promised.ts";
@@ -48,7 +49,7 @@ export interface SnapshotInstallParts {
 }
 
 interface Prepared {
-  readonly roles: Map<string, RoleAccess>;
+  readonly roles: ShardedMap<string, RoleAccess>;
   readonly leases: PreparedLeases;
   readonly store: PreparedStore;
 }
