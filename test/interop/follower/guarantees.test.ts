@@ -84,7 +84,10 @@ for (const release of releasesOr("3.7")) {
       await site.expectRestorable(member);
     });
 
-    test.skipIf(isSample)("reports a cut-off member, and omits the entries that a new leader overwrites", async () => {
+    // The others run only in the nightly steps.
+    if (isSample) return;
+
+    test("reports a cut-off member, and omits the entries that a new leader overwrites", async () => {
       const site = await start(3);
       const { cluster } = site;
       const [member, ...others] = cluster.members;
@@ -109,7 +112,7 @@ for (const release of releasesOr("3.7")) {
       await site.expectRestorable(member);
     });
 
-    test.skipIf(isSample)("continues without a gap when the uploader's machine is lost", async () => {
+    test("continues without a gap when the uploader's machine is lost", async () => {
       const site = await start(3);
       const flags = ["--base-interval=3s", "--retention=2"];
       const followers = await Promise.all(site.cluster.members.map((member) => site.follow(member, flags)));
@@ -139,7 +142,7 @@ for (const release of releasesOr("3.7")) {
       expect(await site.run("backup", "verify", site.repository)).toMatchObject({ code: 0 });
     });
 
-    test.skipIf(isSample)("records a mismatch if the hash of a compaction differs from the replica's", async () => {
+    test("records a mismatch if the hash of a compaction differs from the replica's", async () => {
       const site = await start(1);
       const [member] = site.cluster.members;
       const follower = await site.follow(member);
