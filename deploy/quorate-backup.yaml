@@ -43,11 +43,11 @@ spec:
         httpGet: { host: 127.0.0.1, port: 2384, path: /health }
         periodSeconds: 10
         timeoutSeconds: 15
-      # For 500 writes a second and 350 MB of data. Memory grows with the number of keys, so there is no limit.
+      # For 500 writes a second and a base of 350 MB. Memory grows with the number of keys, so there is no limit.
       resources:
         requests:
           cpu: 100m
-          memory: 256Mi
+          memory: 320Mi
       securityContext:
         allowPrivilegeEscalation: false
         readOnlyRootFilesystem: true
