@@ -114,6 +114,10 @@ export const operations = {
       await write();
       // A leader keeps 5,000 entries for slow followers.
       await site.cluster.running().withClient((client) => manyPuts(retrying(client), 5_500, 250));
+      // A member that starts more than 5,000 entries behind logs a warning in a tight loop.
+      site.cluster.launch(member, { command: site.etcd, flags: ["--log-level=error"] });
+      await eventually("the member serves", () => member.status(), patiently);
+      await member.stop();
       await site.cluster.start(member, site.etcd);
     },
   },
