@@ -11,8 +11,8 @@ import { type MutationName, mutations } from "./mutations/mutations.ts";
 import type { Plan } from "./plan/plan.ts";
 import { readPlan, saveFailingPlan } from "./plan/plan-file.ts";
 
-/** A mutation counts as not caught after this many seeds. */
-const seedsPerMutation = 12;
+/** A mutation counts as not caught after this many seeds. Only one seed in seven catches the rarest, and any change of timing draws them anew. */
+const seedsPerMutation = 36;
 const program = fileURLToPath(import.meta.url);
 
 async function main(): Promise<number> {
