@@ -140,7 +140,9 @@ export class ContinuousBackup implements ContinuousBackupCounters {
     if (this.#role === undefined) return;
     const { state, head } = this.#role;
     const base = state.bases.findLast((each) => each.revision <= revision) ?? state.bases.at(0);
-    if (base !== undefined) await state.addNote({ kind: "mismatch", index: base.index, laterIndex: head.index });
+    if (base === undefined) return;
+    for (const kind of ["unconfirmed", "mismatch"] as const)
+      await state.addNote({ kind, index: base.index, laterIndex: head.index });
   }
 
   /** Uploads the remaining changes, waiting a few seconds at most. */

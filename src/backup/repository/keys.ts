@@ -44,6 +44,8 @@ export type Note =
   | { readonly kind: "step"; readonly index: number; readonly fromMs: number; readonly toMs: number }
   /** A replay from the base at `index` differs at `laterIndex` from what the member recorded. */
   | { readonly kind: "mismatch"; readonly index: number; readonly laterIndex: number }
+  /** Beside a follower's mismatch: a replay of the entries after `index`, up to `laterIndex`, may give a state that never existed. */
+  | { readonly kind: "unconfirmed"; readonly index: number; readonly laterIndex: number }
   /** The base with this index and time is disputed; see catalog.ts. */
   | { readonly kind: "disputed"; readonly index: number; readonly timeMs: number }
   /** The segment that ends at `index` may be the first for another set of age recipients. */
@@ -58,7 +60,7 @@ const segmentPattern = new RegExp(
   String.raw`^(\d{16})-(\d{1,16})-t(\d{1,16})-r(\d{1,16})-${time}-([0-9a-f]{16})-([0-9a-f]{1,16})-([0-9a-f]{32})\.gz(\.age)?$`,
 );
 const notePattern = new RegExp(
-  String.raw`^(\d{16})-(?:gap-(\d{1,16})|(clock|step)-${time}-${time}|recipients-([0-9a-f]{16})|mismatch-(\d{1,16})|disputed-${time})\.note$`,
+  String.raw`^(\d{16})-(?:gap-(\d{1,16})|(clock|step)-${time}-${time}|recipients-([0-9a-f]{16})|(mismatch|unconfirmed)-(\d{1,16})|disputed-${time})\.note$`,
 );
 
 export const manifestKey = (timeline: string): string => `${timelinesFolder}${timeline}/timeline.json`;
@@ -83,18 +85,19 @@ export function noteKey(timeline: string, note: Note): string {
   if (note.kind === "clock" || note.kind === "step")
     return `${start}-${compactTime(note.fromMs)}-${compactTime(note.toMs)}.note`;
   if (note.kind === "disputed") return `${start}-${compactTime(note.timeMs)}.note`;
-  if (note.kind === "mismatch") return `${start}-${note.laterIndex}.note`;
+  if ("laterIndex" in note) return `${start}-${note.laterIndex}.note`;
   return `${start}-${note.kind === "gap" ? note.first : note.digest}.note`;
 }
 
 export function parseNoteKey(timeline: string, key: string): Note | undefined {
-  const [, digits, first, kind, from, to, digest, later, disputed] =
+  const [, digits, first, kind, from, to, digest, rangeKind, later, disputed] =
     notePattern.exec(key.slice(basesFolder(timeline).length)) ?? [];
   const [index, fromMs, toMs] = [Number(digits), parseCompactTime(from), parseCompactTime(to)];
   const timeMs = parseCompactTime(disputed);
   if (!Number.isNaN(timeMs)) return { kind: "disputed", index, timeMs };
   if (first !== undefined) return { kind: "gap", index, first: Number(first) };
-  if (later !== undefined) return { kind: "mismatch", index, laterIndex: Number(later) };
+  if (later !== undefined)
+    return { kind: rangeKind === "mismatch" ? rangeKind : "unconfirmed", index, laterIndex: Number(later) };
   if (digest !== undefined) return { kind: "recipients", index, digest };
   return Number.isNaN(fromMs + toMs) ? undefined : { kind: kind === "step" ? kind : "clock", index, fromMs, toMs };
 }

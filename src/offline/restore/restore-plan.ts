@@ -1,7 +1,7 @@
 /** Selects the timeline, base and segments that lead to a restore point, with a number of requests that does not grow with the retention. */
 import { describeDispute } from "../../backup/catalog.ts";
 import { describeMismatch } from "../../backup/repository/bases.ts";
-import type { Base, Segment } from "../../backup/repository/keys.ts";
+import { type Base, noteKey, type Segment } from "../../backup/repository/keys.ts";
 import { describePoint, type Point, pointOf, type Repository } from "../../backup/repository/repository.ts";
 import { SegmentPages } from "../../backup/repository/segment-listing.ts";
 import { summarizeTimelines, type TimelineSummary } from "../../backup/repository/timeline-summary.ts";
@@ -88,6 +88,7 @@ export async function planRestore(repository: Repository, target: RestoreTarget)
     const { id } = summary.timeline;
     throw new BrokenChainError(missingEntries(store, id, plan.end.index + 1, lostEnd.index), id, plan.end);
   }
+  rejectUnconfirmed(repository, summary, plan);
   const mismatches = summary.notes
     .filter((note) => note.kind === "mismatch")
     .filter(({ index }) => index <= plan.base.index)
@@ -102,6 +103,22 @@ export async function planRestore(repository: Repository, target: RestoreTarget)
     warnings: [...warnings, ...mismatches, ...disputesOf(plan), ...emptied, ...plan.warnings],
     highestRevision,
   };
+}
+
+/** Upstream members may have applied these entries differently than a replay does. */
+function rejectUnconfirmed(
+  { store }: Repository,
+  { timeline, notes }: TimelineSummary,
+  { base, end, revision, isLatest }: Pick<RestorePlan, "base" | "end" | "revision" | "isLatest">,
+): void {
+  if (end.index <= base.index || (!isLatest && revision === base.revision)) return;
+  for (const note of notes) {
+    if (note.kind !== "unconfirmed" || base.index >= note.laterIndex || end.index <= note.index) continue;
+    throw new Error(
+      `a replay of the entries ${note.index + 1} to ${note.laterIndex} had another hash than the member, so the result may be a state ` +
+        `that never existed. Restore the revision of a base, or accept the replay by deleting ${store.url}/${noteKey(timeline.id, note)}`,
+    );
+  }
 }
 
 function disputesOf({ base, otherBases }: Pick<RestorePlan, "base" | "otherBases">): string[] {

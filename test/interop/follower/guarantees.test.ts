@@ -1,5 +1,5 @@
 /** Guarantees 1, 2, 3 and 5 of decision 0023, with upstream etcd. */
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { Metrics } from "../../../src/base/metrics-reader.ts";
@@ -147,7 +147,9 @@ for (const release of releasesOr("3.7")) {
       const [member] = site.cluster.members;
       const follower = await site.follow(member);
       await write(member, "key", "original value");
+      await follower.caughtUp();
       await write(member, "other key");
+      const { revision } = await member.status();
       await follower.caughtUp();
       await follower.end("SIGTERM");
       const replica = join(follower.workDir, "replica.db");
@@ -162,6 +164,12 @@ for (const release of releasesOr("3.7")) {
         patiently,
       );
       expect(await site.run("backup", "verify", site.repository)).toMatchObject({ code: 1 });
+      const target = [`--to-revision=${revision}`, `--data-dir=${join(site.cluster.folder, "unconfirmed")}`];
+      const refused = await site.run("restore", `--from=${site.repository}`, ...target);
+      expect(refused.code).toBe(1);
+      rmSync(/by deleting (\S+\.note)/.exec(refused.stderr)![1]);
+      const accepted = await site.run("restore", `--from=${site.repository}`, ...target);
+      expect(accepted).toMatchObject({ code: 0, stderr: expect.stringContaining("differed from the member's state") });
     });
   });
 }
