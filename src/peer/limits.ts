@@ -46,8 +46,8 @@ export const snapshotMessageBytesMax = 64 << 20;
  * busy leader lasts milliseconds, so a fast link needs large ones. A slow link gets small ones, because stalls are timed per chunk.
  */
 export const snapshotChunkBytes = { slowLink: 256 << 10, fastLink: 2 << 20 };
-/** A link is fast while it takes each chunk within this time. */
-export const snapshotFastChunkMs = 250;
+/** A link is fast once it has taken each chunk within this time, for more bytes than the buffers of sockets and proxies hold. */
+export const snapshotFastLink = { chunkMs: 250, bytes: 32 << 20 };
 /** The connection is paused when this many received snapshot bytes are waiting to be written to disk. */
 export const snapshotWaitingBytesMax = 4 << 20;
 /** A snapshot transfer is aborted, and its view of the database released, if the receiver reads nothing for this long. */

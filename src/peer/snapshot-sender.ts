@@ -23,7 +23,7 @@ import {
   smallBodyBytesMax,
   snapshotBlockingStallMs,
   snapshotChunkBytes,
-  snapshotFastChunkMs,
+  snapshotFastLink,
   snapshotResponseMs,
   snapshotStallMs,
 } from "./limits.ts";
@@ -106,7 +106,8 @@ class Upload {
   #head: ResponseHead | undefined;
   readonly #responseChunks: Uint8Array[] = [];
   #responseBytes = 0;
-  #chunkBytes = snapshotChunkBytes.slowLink;
+  /** Sent since the last slow chunk. */
+  #fastBytes = 0;
   #isFinished = false;
 
   constructor({ local, dialer }: PipelineParts, base: Url, message: Message, image: SnapshotImage) {
@@ -177,11 +178,14 @@ class Upload {
     if (this.#head === undefined) this.#exchange.expireIn(snapshotStallMs, "the peer stopped accepting the snapshot");
     const startedMs = this.#clock.monotonic();
     if (!connection.write(bytes)) await this.#drain();
-    const { slowLink, fastLink } = snapshotChunkBytes;
-    const isFast = this.#clock.monotonic() - startedMs < snapshotFastChunkMs;
+    const isFast = this.#clock.monotonic() - startedMs < snapshotFastLink.chunkMs;
+    this.#fastBytes = isFast ? this.#fastBytes + bytes.length : 0;
+  }
+
+  get #chunkBytes(): number {
     // Near the quota, one slow chunk aborts the transfer.
-    this.#chunkBytes =
-      isFast && this.#image.blocksWrites?.() !== true ? Math.min(2 * this.#chunkBytes, fastLink) : slowLink;
+    const isFast = this.#fastBytes >= snapshotFastLink.bytes && this.#image.blocksWrites?.() !== true;
+    return isFast ? snapshotChunkBytes.fastLink : snapshotChunkBytes.slowLink;
   }
 
   async #drain(): Promise<void> {

@@ -106,19 +106,20 @@ test("a database of several megabytes is saved completely before Raft receives t
 test("chunks grow while the link is fast, and are small again while it is slow", async () => {
   const [a, b] = [await start(idA), await start(idB)];
   a.peer.transport.addPeer(idB, [b.url]);
-  const image = imageOf(14 << 20);
+  const image = imageOf(46 << 20);
   const kibibytes: number[] = [];
   let [nowMs, stepMs] = [real.clock.monotonic(), 0];
   const clock = vi.spyOn(real.clock, "monotonic").mockImplementation(() => (nowMs += stepMs));
   onTestFinished(() => clock.mockRestore());
   const read: SnapshotImage["read"] = (target, position) => {
-    if (position >= 6 << 20) stepMs = 300;
+    if (position >= 38 << 20) stepMs = 300;
     kibibytes.push(target.length >> 10);
     return image.read(target, position);
   };
   a.peer.transport.sendSnapshot(snapshotMessage(0x2a), { ...image, read });
   await eventually("the snapshot is reported", () => a.peer.snapshots.length > 0);
-  expect([kibibytes[0] < 2048, Math.max(...kibibytes), kibibytes.at(-2)]).toEqual([true, 2048, 256]);
+  // The first 32 MiB may only have filled buffers.
+  expect([Math.max(...kibibytes.slice(0, 128)), Math.max(...kibibytes), kibibytes.at(-2)]).toEqual([256, 2048, 256]);
   const bytes = readFileSync(join(b.directory, "000000000000002a.snap.db"));
   expect([bytes.length, bytes.every((byte, at) => byte === byteAt(at))]).toEqual([image.size, true]);
 });
