@@ -105,6 +105,8 @@ test.skipIf(!hasScript)(
         .stdout;
     expect(onTerminal(args.join(" "))).toMatch(/\rRunning for \d+ s\r {15,}\r\S/);
     expect(runSync(program("etcdctl"), args).stderr).not.toContain("\r");
+    for (const data of ["defrag -w json", "endpoint hashkv"])
+      expect(onTerminal([...args.slice(0, -1), data].join(" "))).not.toContain("Running for");
   },
 );
 

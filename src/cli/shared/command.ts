@@ -34,8 +34,8 @@ export interface Command {
   readonly commands?: readonly Command[];
   /** A deprecated command: matched only by its full name, and omitted from the help. */
   readonly isHidden?: boolean;
-  /** The command may take long on a large database; see `Progress.start`. */
-  readonly showsProgress?: Parameters<Progress["start"]>[0];
+  /** The command may take long on a large database; see `Progress.start`. `with a table`: programs parse its `simple` format too. */
+  readonly showsProgress?: Parameters<Progress["start"]>[0] | "with a table";
   /** Omits `[flags]` from the usage line. */
   readonly bareUsageLine?: boolean;
   /** Validates the positional arguments. @returns an error text, or undefined if they are valid. */

@@ -9,6 +9,7 @@ import { ExitCode } from "./failure.ts";
 import { FlagError, FlagSet, HelpRequested } from "./flags.ts";
 import type { Terminal } from "./terminal.ts";
 import { helpText, plainUsage } from "./usage.ts";
+import { startProgress } from "./start-progress.ts";
 
 /**
  * Finds and runs the command of `args`.
@@ -48,7 +49,7 @@ export async function execute(program: Program, args: readonly string[], termina
   }
   const problem = command.checkArguments?.(flags.arguments, title) ?? missingFlags(command, flags);
   if (problem !== undefined) return usageError(problem);
-  if (command.showsProgress !== undefined) terminal.progress?.start(command.showsProgress);
+  startProgress(command, flags, terminal);
   await command.run({
     flags,
     args: flags.arguments,

@@ -53,7 +53,7 @@ The items in the lists are endpoint, ID, version, db size, is leader, is learner
           usage: "maximum revision to hash (default: latest revision)",
         },
       ],
-      showsProgress: "always",
+      showsProgress: "with a table",
       run: hashKv,
     },
   ],

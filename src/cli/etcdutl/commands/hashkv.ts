@@ -10,7 +10,7 @@ export const hashKvCommand: Command = {
   name: "hashkv",
   synopsis: "<filename>",
   summary: "Prints the KV history hash of a given file",
-  showsProgress: "always",
+  showsProgress: "with a table",
   flags: [{ name: "rev", type: "integer", initial: 0n, usage: "maximum revision to hash (default: latest revision)" }],
   checkArguments: (args) => (args.length === 1 ? undefined : `accepts 1 arg(s), received ${args.length}`),
   async run({ args, flags, terminal }) {

@@ -115,7 +115,7 @@ export const statusCommand: Command = {
   description: `When --write-out is set to simple, this command prints out comma-separated status lists for each endpoint.
 The items in the lists are hash, revision, total keys, total size.
 `,
-  showsProgress: "always",
+  showsProgress: "with a table",
   async run({ args, flags, terminal }) {
     if (args.length !== 1) throw badArguments("snapshot status requires exactly one argument");
     const [{ readDatabase }, { createPrinter, statusReport }, { snapshotStatus }] = await Promise.all([

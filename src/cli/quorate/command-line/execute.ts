@@ -10,6 +10,7 @@ import { completionLines } from "./completion.ts";
 import { formatFlagName, formatsOf } from "./contract.ts";
 import { helpOf } from "./help.ts";
 import { unknownCommand, usageHint } from "./unknown-command.ts";
+import { startProgress } from "../../shared/start-progress.ts";
 
 const etcdctlFormats = globalFlags.find(({ name }) => name === formatFlagName)?.choices ?? [];
 
@@ -46,7 +47,7 @@ export async function execute(program: Program, given: readonly string[], termin
   checkFormat(command, flags);
   const problem = command.checkArguments?.(flags.arguments, pathName(path)) ?? missingFlags(command, flags);
   if (problem !== undefined) throw usageError(problem);
-  if (command.showsProgress !== undefined) terminal.progress?.start(command.showsProgress);
+  startProgress(command, flags, terminal);
   await command.run({
     flags,
     args: flags.arguments,

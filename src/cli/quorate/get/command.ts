@@ -17,7 +17,6 @@ export const getCommand: Command = {
   },
   example: `  quorate get /registry/pods/default/web
   quorate get --prefix --keys-only /registry/deployments/ --snapshot backup.db`,
-  showsProgress: "always",
   flags: [
     ...snapshotFlags,
     { name: "rev", type: "unsigned", initial: 0n, usage: "revision to read (default: the latest)" },
