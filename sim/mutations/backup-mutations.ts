@@ -13,7 +13,7 @@ export const backupMutations = {
       wrap(OfflineApplier.prototype, "apply", function (this: OfflineApplier, apply, entry) {
         const isRequest = entry.type === EntryType.Normal && entry.data.length > 0;
         const isSkipped = isRequest && decodeEntryRequest(entry.data).kind === "leaseRevoke";
-        apply.call(this, isSkipped ? { ...entry, data: new Uint8Array(0) } : entry);
+        return apply.call(this, isSkipped ? { ...entry, data: new Uint8Array(0) } : entry);
       }),
   },
 } as const satisfies Record<string, Mutation>;

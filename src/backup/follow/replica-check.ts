@@ -1,13 +1,14 @@
 /**
  * Compares the replica with its member. A request that one of them applied and the other rejected shifts all later revisions,
- * so the newest write shows whether the entries before it had the same effect. The hashes show any other difference in the
+ * so the newest write shows whether the entries before it had the same effect. A later conditional write can cancel that shift, so
+ * the first write after each request that upstream is known to dispute is compared too. The hashes show any other difference in the
  * keys, but only after the entries were uploaded.
  */
 import { equalBytes } from "../../base/bytes.ts";
 import { probeKey } from "../../wire/diagnostic-header.ts";
 import type { KeyValue } from "../../wire/gen/mvccpb/kv.ts";
 import type { MemberEndpoint, MemberStatus } from "./member-endpoint.ts";
-import { type Replica, ReplicaError } from "./replica.ts";
+import { type Replica, ReplicaError, type Write } from "./replica.ts";
 
 /** Entries that are already in the repository lead to another state than the member's. */
 export class HashMismatchError extends ReplicaError {
@@ -39,14 +40,23 @@ export class ReplicaCheck {
   /** @param status - the member had applied all entries of the replica by then. @throws {ReplicaError} */
   async compareRevisions(status: MemberStatus): Promise<Confirmation> {
     const replica = this.#replica;
-    const { currentRevision: revision, compactRevision } = replica.store;
+    const { currentRevision: revision } = replica.store;
     if (replica.position.index >= status.commitIndex && revision < status.revision) throw this.#difference();
-    const key = replica.newestKey() ?? Buffer.from(probeKey);
-    const read = await this.#compareKey(key, revision);
-    if (read === undefined) return "none";
+    for (const write of replica.disputedWrites) await this.#compareWrite(write);
+    replica.disputedWrites.length = 0;
+    const memberRevision = await this.#compareWrite({ key: replica.newestKey() ?? Buffer.from(probeKey), revision });
+    if (memberRevision === undefined) return "none";
+    return memberRevision === revision ? "all" : "write";
+  }
+
+  /** @returns the member's current revision; undefined if the write is compacted. */
+  async #compareWrite({ key, revision }: Write): Promise<number | undefined> {
+    const { compactRevision } = this.#replica.store;
+    const read = revision < compactRevision ? undefined : await this.#compareKey(key, revision);
     // A missing key shows a deletion only if the key existed before.
-    if (!read.exists && revision - 1 >= Math.max(compactRevision, 1)) await this.#compareKey(key, revision - 1);
-    return read.currentRevision === revision ? "all" : "write";
+    if (read?.exists === false && revision - 1 >= Math.max(compactRevision, 1))
+      await this.#compareKey(key, revision - 1);
+    return read?.currentRevision;
   }
 
   /** Compares each compaction's hash once, after the next compaction. @throws {HashMismatchError} */
@@ -82,7 +92,7 @@ export class ReplicaCheck {
     const { position, store } = this.#replica;
     return new ReplicaError(
       `the member's state differs from a replay up to entry ${position.index}, which gives revision ${store.currentRevision}; ` +
-        "old patch releases of etcd apply some requests differently",
+        'see "Where upstream members disagree" in docs/reference/compatibility.md',
     );
   }
 }

@@ -45,7 +45,14 @@ export interface AppliedEntry {
   readonly revision: number;
 }
 
+export interface Write {
+  readonly key: Uint8Array;
+  readonly revision: number;
+}
+
 export class Replica {
+  /** The first write at or after each entry whose outcome may differ at the member. The reader removes those that it has compared. */
+  readonly disputedWrites: Write[] = [];
   readonly #platform: Platform;
   readonly #backend: Backend;
   readonly #applier: OfflineApplier;
@@ -54,6 +61,8 @@ export class Replica {
   #compacting: Promise<void> | undefined;
   #failure: Error | undefined;
   #isClosed = false;
+  /** Such an entry has been applied, and no write since. */
+  #isDisputed = false;
 
   private constructor(platform: Platform, backend: Backend, applier: OfflineApplier) {
     const stored = backend.get(buckets.meta, progressKey);
@@ -110,7 +119,9 @@ export class Replica {
     try {
       if (this.#failure !== undefined) throw this.#failure;
       const applied = entries.map((entry) => {
-        this.#applier.apply(entry);
+        const before = this.store.currentRevision;
+        if (this.#applier.apply(entry)) this.#isDisputed = true;
+        if (this.#isDisputed && this.store.currentRevision > before) this.#noteDisputedWrite();
         this.#term = entry.term;
         return { entry, revision: this.store.currentRevision };
       });
@@ -164,6 +175,12 @@ export class Replica {
     await this.#backend.commit().catch(() => undefined);
     await this.#applier.close();
     await this.#backend.close().catch(() => undefined);
+  }
+
+  #noteDisputedWrite(): void {
+    const key = this.newestKey();
+    if (key !== undefined) this.disputedWrites.push({ key, revision: this.store.currentRevision });
+    this.#isDisputed = false;
   }
 
   #record(progress: Progress): void {

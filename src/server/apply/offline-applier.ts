@@ -9,6 +9,7 @@ import type { Platform } from "../../platform/platform.ts";
 import { slicerOf } from "../../platform/slicer.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import { EtcdError } from "../../wire/errors.ts";
+import type { RequestOp, TxnRequest } from "../../wire/hot/types.ts";
 import { decodeConfChange } from "../../wire/raft/conf-change-codec.ts";
 import { type Entry, EntryType } from "../../wire/raft/types.ts";
 import { type MemberConfig, memberConfig } from "../contract/config.ts";
@@ -56,8 +57,11 @@ export class OfflineApplier {
     return this.#state.consistentIndex.index;
   }
 
-  /** @throws {StartError} when the data belongs to a newer version than this program's. */
-  apply(entry: Entry): void {
+  /**
+   * @returns whether an upstream member may have had another outcome; see "Where upstream members disagree" in the manual.
+   * @throws {StartError} when the data belongs to a newer version than this program's.
+   */
+  apply(entry: Entry): boolean {
     const { consistentIndex, membership } = this.#state;
     consistentIndex.moveTo(entry.index, entry.term);
     if (entry.type === EntryType.ConfChange) {
@@ -66,15 +70,25 @@ export class OfflineApplier {
     } else if (entry.data.length > 0) {
       const request = decodeEntryRequest(entry.data);
       // The members are replaced afterwards, and `--max-learners` may have made them differ from the cluster's.
-      if (request.kind === "clusterMemberAttrSet") return;
+      if (request.kind === "clusterMemberAttrSet") return false;
       if (request.kind === "compaction") this.beforeCompaction();
       try {
         runToCompletion(applyRequest(this.#appliers, request, false));
       } catch (error) {
         // The client received this error when the cluster applied the entry.
         if (!(error instanceof EtcdError)) throw error;
+        return true;
       }
+      return request.kind === "txn" && this.#mayFailOnRange(request.txn);
     }
+    return false;
+  }
+
+  /** In etcd 3.5 and 3.6, only the member that proposed a transaction checks its ranges. */
+  #mayFailOnRange({ success, failure }: TxnRequest): boolean {
+    const mayFail = (op: RequestOp): boolean =>
+      op.kind === "range" && (op.range.revision !== 0 || this.#state.auth.isEnabled);
+    return [success, failure].some((ops) => ops.some(mayFail) && ops.some(({ kind }) => kind !== "range"));
   }
 
   close(): Promise<void> {

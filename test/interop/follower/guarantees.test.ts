@@ -7,6 +7,7 @@ import { methods } from "../../../src/client/methods.ts";
 import {
   AlarmRequest_AlarmAction,
   AlarmType,
+  Compare,
   RangeRequest,
   RequestOp,
 } from "../../../src/wire/gen/etcdserverpb/rpc.ts";
@@ -201,6 +202,32 @@ const disagreements = [
       }),
   },
 ] as const;
+
+test.skipIf(upstreamEtcd("3.6") === undefined)(
+  titleFor(
+    "3.6",
+    "rejects a transaction, and a later one makes the revisions equal again: the timeline ends before it",
+  ),
+  async () => {
+    const site = await FollowedCluster.start(requireUpstreamEtcd("3.6").etcd, 1);
+    const [member] = site.cluster.members;
+    const follower = await site.follow(member);
+    await follower.caughtUp();
+    await follower.end("SIGTERM");
+    await disagreements[0].send(member);
+    const compare = [{ ...Compare.decode(none), key: bytes("disputed"), version: 0n }];
+    const requestPut = { ...putOf("disputed").requestPut!, value: bytes("acknowledged") };
+    const creation = { compare, success: [operation({ requestPut })] };
+    expect(await member.withClient((client) => client.call(methods.txn, creation, callOptions))).toMatchObject({
+      succeeded: true,
+    });
+    await write(member, "later");
+    follower.start();
+    await follower.caughtUp();
+    await site.expectRestorable(member);
+    expect(follower.count("differs from a replay")).toBe(1);
+  },
+);
 
 for (const { release, name, send } of disagreements.slice(0, isSample ? 1 : undefined)) {
   test.skipIf(upstreamEtcd(release) === undefined)(
