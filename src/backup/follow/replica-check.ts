@@ -10,6 +10,8 @@ import type { KeyValue } from "../../wire/gen/mvccpb/kv.ts";
 import type { MemberEndpoint, MemberStatus } from "./member-endpoint.ts";
 import { type Replica, ReplicaError, type Write } from "./replica.ts";
 
+const disagreements = 'see "Where upstream members disagree" in docs/reference/compatibility.md';
+
 /** Entries that are already in the repository lead to another state than the member's. */
 export class HashMismatchError extends ReplicaError {
   /** The hashes were equal up to here. */
@@ -42,7 +44,10 @@ export class ReplicaCheck {
     const replica = this.#replica;
     const { currentRevision: revision } = replica.store;
     if (replica.position.index >= status.commitIndex && revision < status.revision) throw this.#difference();
-    for (const write of replica.disputedWrites) await this.#compareWrite(write);
+    for (const write of replica.disputedWrites) {
+      if ((await this.#compareWrite(write)) !== undefined) continue;
+      throw new ReplicaError(`revision ${write.revision} may differ at the member, and is compacted; ${disagreements}`);
+    }
     replica.disputedWrites.length = 0;
     const memberRevision = await this.#compareWrite({ key: replica.newestKey() ?? Buffer.from(probeKey), revision });
     if (memberRevision === undefined) return "none";
@@ -92,7 +97,7 @@ export class ReplicaCheck {
     const { position, store } = this.#replica;
     return new ReplicaError(
       `the member's state differs from a replay up to entry ${position.index}, which gives revision ${store.currentRevision}; ` +
-        'see "Where upstream members disagree" in docs/reference/compatibility.md',
+        disagreements,
     );
   }
 }

@@ -9,12 +9,12 @@ import type { Platform } from "../../platform/platform.ts";
 import { slicerOf } from "../../platform/slicer.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import { EtcdError } from "../../wire/errors.ts";
-import type { RequestOp, TxnRequest } from "../../wire/hot/types.ts";
 import { decodeConfChange } from "../../wire/raft/conf-change-codec.ts";
 import { type Entry, EntryType } from "../../wire/raft/types.ts";
 import { type MemberConfig, memberConfig } from "../contract/config.ts";
 import { Applier } from "./applier.ts";
 import { type Appliers, applyRequest } from "./apply-request.ts";
+import { isDisputedRejection, proposerMayReject } from "./disputed-requests.ts";
 import { decodeEntryRequest } from "./entry-request.ts";
 import { MembershipApplier } from "./membership-applier.ts";
 import { type MemberState, openState, persistsCheckpoints } from "./state.ts";
@@ -58,7 +58,7 @@ export class OfflineApplier {
   }
 
   /**
-   * @returns whether an upstream member may have had another outcome; see "Where upstream members disagree" in the manual.
+   * @returns whether an upstream member may have had another outcome.
    * @throws {StartError} when the data belongs to a newer version than this program's.
    */
   apply(entry: Entry): boolean {
@@ -72,23 +72,17 @@ export class OfflineApplier {
       // The members are replaced afterwards, and `--max-learners` may have made them differ from the cluster's.
       if (request.kind === "clusterMemberAttrSet") return false;
       if (request.kind === "compaction") this.beforeCompaction();
+      const isRangeRejected = request.kind === "txn" && proposerMayReject(this.#state, request, request.txn);
       try {
         runToCompletion(applyRequest(this.#appliers, request, false));
       } catch (error) {
         // The client received this error when the cluster applied the entry.
         if (!(error instanceof EtcdError)) throw error;
-        return true;
+        return isDisputedRejection(error);
       }
-      return request.kind === "txn" && this.#mayFailOnRange(request.txn);
+      return isRangeRejected;
     }
     return false;
-  }
-
-  /** In etcd 3.5 and 3.6, only the member that proposed a transaction checks its ranges. */
-  #mayFailOnRange({ success, failure }: TxnRequest): boolean {
-    const mayFail = (op: RequestOp): boolean =>
-      op.kind === "range" && (op.range.revision !== 0 || this.#state.auth.isEnabled);
-    return [success, failure].some((ops) => ops.some(mayFail) && ops.some(({ kind }) => kind !== "range"));
   }
 
   close(): Promise<void> {

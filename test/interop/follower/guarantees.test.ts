@@ -203,12 +203,12 @@ const disagreements = [
   },
 ] as const;
 
-test.skipIf(upstreamEtcd("3.6") === undefined)(
+test.skipIf(upstreamEtcd("3.6") === undefined).each(isSample ? [true] : [false, true])(
   titleFor(
     "3.6",
-    "rejects a transaction, and a later one makes the revisions equal again: the timeline ends before it",
+    "rejects a transaction, and a later one makes the revisions equal again: the timeline ends before it (compacted: %s)",
   ),
-  async () => {
+  async (isCompacted) => {
     const site = await FollowedCluster.start(requireUpstreamEtcd("3.6").etcd, 1);
     const [member] = site.cluster.members;
     const follower = await site.follow(member);
@@ -222,10 +222,11 @@ test.skipIf(upstreamEtcd("3.6") === undefined)(
       succeeded: true,
     });
     await write(member, "later");
+    if (isCompacted) await compact(member);
     follower.start();
     await follower.caughtUp();
     await site.expectRestorable(member);
-    expect(follower.count("differs from a replay")).toBe(1);
+    expect(follower.count("Where upstream members disagree")).toBe(1);
   },
 );
 
