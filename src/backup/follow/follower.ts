@@ -26,6 +26,8 @@ import { WorkDirectory } from "./work-directory.ts";
 const pollMs = 100;
 /** A start reads up to a whole WAL segment. */
 const retryMs = { poll: 500, start: 3_000 };
+/** After failed polls. Each may cost the member a password check. */
+const failurePauseMs = { first: retryMs.poll, max: 4_000 };
 const repeatedErrorMs = 60_000;
 /** Between two snapshots for a replica, so that one that fails again and again does not burden the member. */
 const snapshotPauseMs = { first: 1_000, max: 600_000 };
@@ -96,6 +98,7 @@ export class Follower {
   async #createReplica(wal: MemberWal, databaseBytes: number, signal: AbortSignal): Promise<Replica> {
     const { platform, endpoint } = this.#options;
     const { clock } = platform;
+    await this.#work.removeScratch();
     await this.#work.requireSpace(databaseBytes, true);
     await this.#pause(this.#nextSnapshotMs - clock.monotonic(), signal);
     signal.throwIfAborted();
@@ -119,6 +122,7 @@ export class Follower {
     const host = await openHost({ backend: replica, store: replica.store });
     const parts = { ...this.#options, work: this.#work, tool: host.tool, identity, wal, replica };
     const member = new FollowedMember(parts, isNew);
+    const failurePause = new Backoff(failurePauseMs);
     let backup: ContinuousBackup | undefined;
     try {
       for (let isLast = false; !isLast;) {
@@ -135,7 +139,8 @@ export class Follower {
           backup.start();
           this.status.attach(backup, member);
         }
-        if (result !== "behind") await this.#pause(result === "failed" ? retryMs.poll : pollMs, signal);
+        if (result !== "failed") failurePause.reset();
+        if (result !== "behind") await this.#pause(result === "failed" ? failurePause.nextMs() : pollMs, signal);
       }
     } finally {
       this.status.detach();

@@ -49,6 +49,11 @@ export class WorkDirectory {
     }
   }
 
+  /** Removes what an interrupted base has left. No base may be running. */
+  removeScratch(): Promise<void> {
+    return this.#platform.disk.removeAsync(this.scratchDir, { recursive: true });
+  }
+
   removeReplica(): Promise<void> {
     return this.#platform.disk.removeAsync(this.#replicaPath, { recursive: true });
   }

@@ -9,6 +9,8 @@ export interface ObjectStore {
    * @param retry - repeats a single request of an upload that takes several.
    */
   put(key: string, body: ObjectBody, signal?: AbortSignal, retry?: Retry): Promise<void>;
+  /** Rejects if the store would deny a {@link put}, and creates no object. Absent if the caller can find that out itself. */
+  checkPut?(key: string): Promise<void>;
   /** @throws {MissingObjectError} from the iteration. */
   get(key: string, signal?: AbortSignal): AsyncIterable<Uint8Array>;
   /** As {@link get}, without the first `position` bytes. Absent if the store gains nothing by skipping them. */

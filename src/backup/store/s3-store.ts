@@ -8,6 +8,7 @@ import { text } from "node:stream/consumers";
 import { setImmediate } from "node:timers/promises";
 import {
   AbortMultipartUploadCommand,
+  type AbortMultipartUploadCommandInput,
   CompleteMultipartUploadCommand,
   type CompleteMultipartUploadCommandInput,
   type CompletedPart,
@@ -118,6 +119,13 @@ class S3Store implements ObjectStore {
     return [...keys].map((key) => key.slice(folder.length)).sort();
   }
 
+  /** Beginning a multipart upload needs the same permission. */
+  async checkPut(key: string): Promise<void> {
+    const creation = new CreateMultipartUploadCommand(this.#newObject(key, { size: 0 }));
+    const { UploadId } = await this.#connection.request("write", key, (client) => client.send(creation));
+    await this.#abort({ ...this.#object(key), UploadId });
+  }
+
   async remove(key: string, signal?: AbortSignal): Promise<void> {
     this.#checkWritable("delete", key);
     try {
@@ -148,7 +156,7 @@ class S3Store implements ObjectStore {
     return { Bucket: this.#options.bucket, Key: this.#options.prefix + key };
   }
 
-  #newObject(key: string, { size }: ObjectBody): Omit<PutObjectCommandInput, "Body"> {
+  #newObject(key: string, { size }: Pick<ObjectBody, "size">): Omit<PutObjectCommandInput, "Body"> {
     const { sse, sseKmsKeyId, storageClass = "" } = this.#options;
     const isTooSmall = size < minimumBilled.bytes && minimumBilled.classes.includes(storageClass);
     return {
@@ -202,13 +210,17 @@ class S3Store implements ObjectStore {
       const unreadable = transient("NoSuchUpload, and the object cannot be read to check whether it is complete");
       throw this.#connection.failure("write", key, unreadable);
     } catch (error) {
-      // The first error is the one to report. Parts that remain are left to the bucket's lifecycle rule.
-      const limited = abortOptions(AbortSignal.timeout(connectTimeoutMs));
-      await this.#connection
-        .send((client) => client.send(new AbortMultipartUploadCommand(upload), limited))
-        .catch(() => undefined);
+      await this.#abort(upload);
       throw error;
     }
+  }
+
+  /** Never rejects: an upload that remains is left to the bucket's lifecycle rule. */
+  async #abort(upload: AbortMultipartUploadCommandInput): Promise<void> {
+    const limited = abortOptions(AbortSignal.timeout(connectTimeoutMs));
+    await this.#connection
+      .send((client) => client.send(new AbortMultipartUploadCommand(upload), limited))
+      .catch(() => undefined);
   }
 
   /**

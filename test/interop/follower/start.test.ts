@@ -6,7 +6,7 @@ import { describe, expect, onTestFinished, test } from "vitest";
 import { put, withClient } from "../../support/client.ts";
 import { initialClusterOf } from "../../support/cluster-member.ts";
 import { eventually } from "../../support/eventually.ts";
-import { s3Error, startMockS3, staticKeys } from "../../support/mock-s3.ts";
+import { emptyListing, s3Error, startMockS3, staticKeys } from "../../support/mock-s3.ts";
 import { freePorts, removeFolder, runAsync, temporaryFolder } from "../../support/process.ts";
 import { requireUpstreamEtcd, titleFor, upstreamEtcd } from "../upstream-etcd.ts";
 import { manyPuts } from "../workload.ts";
@@ -23,6 +23,9 @@ describe.skipIf(upstreamEtcd("3.7") === undefined)(titleFor("3.7", "the start of
     await member.withClient((client) => put(client, "after the copy", ""));
     const env = { ...staticKeys, AWS_EC2_METADATA_DISABLED: "true" };
     const bucket = await startMockS3(s3Error(403, "InvalidAccessKeyId"));
+    const readOnly = await startMockS3((response, request) =>
+      (request.method === "GET" ? emptyListing : s3Error(403, "AccessDenied"))(response, request),
+    );
     const withoutEndpoints = follower.flags.filter((flag) => !flag.startsWith("--endpoints"));
     const cases: [flags: string[], message: string, endpoints?: string][] = [
       [[`--data-dir=${join(member.dataDir, "member")}`], "cannot read a WAL in"],
@@ -33,6 +36,9 @@ describe.skipIf(upstreamEtcd("3.7") === undefined)(titleFor("3.7", "the start of
       [[`--work-dir=${join(member.dataDir, "work")}`], "--work-dir must be outside the member's directory"],
       [[`--dir=${join(copy, "member", "snap", "db")}`], "is not a directory"],
       [["--dir=s3://bucket/prefix", `--s3-endpoint=${bucket.endpoint}`], "InvalidAccessKeyId"],
+      [["--dir=s3://bucket/prefix", `--s3-endpoint=${readOnly.endpoint}`], "AccessDenied"],
+      [[`--dir=${join(follower.workDir, "base.tmp")}`], "--dir must be outside --work-dir"],
+      [[`--data-dir=${join(copy, "missing")}`, `--wal-dir=${join(member.dataDir, "member", "wal")}`], "does not exist"],
       [["--recipient=age1wrong"], "recipient"],
       [["--retention=0"], "would keep nothing"],
       [[`--listen=127.0.0.1:${member.ports.client}`], "cannot serve on"],

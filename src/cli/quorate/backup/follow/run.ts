@@ -61,6 +61,7 @@ async function checkStore(platform: Platform, location: RepositoryLocation): Pro
   const store = await openStore(platform, location);
   try {
     await store.children(timelinesFolder);
+    await store.checkPut?.(`${timelinesFolder}permission-check`);
   } catch (error) {
     if (!(error instanceof StoreError) || isPermanent(error)) throw error;
   } finally {

@@ -31,6 +31,8 @@ export function followSettings(flags: FlagSet): FollowSettings {
   if (flags.text("data-dir") === "") throw badArguments("--data-dir must name the member's data directory");
   const dataDir = resolve(flags.text("data-dir"));
   const walDir = resolve(flags.text("wal-dir") || join(dataDir, "member", "wal"));
+  if (flags.text("wal-dir") !== "" && !existsSync(dataDir))
+    throw new CommandFailure(ExitCode.Error, `--data-dir ${dataDir} does not exist`);
   const workDir = resolve(flags.text("work-dir") || defaultWorkDir(walDir));
   const settings = continuousSettings(flags);
   const address = flags.text("listen") === "" ? undefined : parseListenAddress(flags.text("listen"));
@@ -40,6 +42,8 @@ export function followSettings(flags: FlagSet): FollowSettings {
     requireOwnDirectory("dir", location.path, [dataDir, walDir]);
     if (containsPath(realPathOf(location.path), realPathOf(workDir)))
       throw badArguments("--work-dir must be outside --dir, because it holds unencrypted data");
+    if (containsPath(realPathOf(workDir), realPathOf(location.path)))
+      throw badArguments("--dir must be outside --work-dir");
   }
   return { settings, dataDir, walDir, workDir, address };
 }
