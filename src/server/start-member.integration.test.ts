@@ -154,7 +154,7 @@ describe("a new member", () => {
   });
 });
 
-test("a start builds the index over several event loop iterations", async () => {
+test("a start builds the index in one pass, over several event loop iterations", async () => {
   const directory = dataDir();
   const first = await startReadyMember({ dataDir: directory });
   await Promise.all(Array.from({ length: 60 }, (_, at) => put(first, `k${at}`, "v".repeat(200_000))));
@@ -163,9 +163,9 @@ test("a start builds the index over several event loop iterations", async () => 
   const steps = new Map<string, number>();
   slicerOf(platform.clock).onStep = (operation) => steps.set(operation, (steps.get(operation) ?? 0) + 1);
   running.push(await startReadyMember({ dataDir: directory }, platform));
-  // A step reads at most 1 MiB of the file, or 2 MiB of rows.
+  // A step reads at most 1 MiB of the file, or 2 MiB of rows. The rows are not read again after the opening.
   expect(steps.get("database open")).toBeGreaterThan(10);
-  expect(steps.get("state loading")).toBeGreaterThan(5);
+  expect(steps.get("state loading")).toBeLessThan(5);
 });
 
 describe("while the disk hangs", () => {
