@@ -10,9 +10,9 @@ import { diskError } from "./disk-calls.ts";
 import { batchBytesMax, batchReadsMax, readThread } from "./read-thread.ts";
 import { poolShares } from "./thread-pool.ts";
 
-/** Fewer reads, or larger ones, are as fast in the pool: the thread saves a wake-up for each read, but costs a copy. */
+/** Fewer reads, or larger ones, are as fast in the pool. */
 const batchReadsMin = 4;
-const batchedBytesMax = 256 << 10;
+const batchedBytesMax = 32 << 10;
 /** The thread takes memory and time to start, so it is only for a process that keeps reading. */
 const startsAfterReads = 2048;
 
