@@ -106,8 +106,8 @@ async function follow(platform: Platform, seed: number): Promise<{ uploaded: str
   const { disk, clock, log } = platform;
   const wal = await Wal.create(disk, "/data/wal", new Uint8Array(1), { clock, log, segmentSize: 4096 });
   const scripted = new ScriptedMember(wal, new SeededRandom(seed));
-  disk.makeDirectory("/work");
-  const replica = await Replica.open(platform, "/work/replica.db");
+  disk.makeDirectory("/follower");
+  const replica = await Replica.open(platform, "/follower/replica.db");
   await replica.begin(undefined);
   const noBase = (): Promise<never> => Promise.reject(new Error("this test takes no base"));
   const parts = { platform, identity, replica, dataDir: "/data", endpoint: scripted.endpoint };
@@ -115,7 +115,7 @@ async function follow(platform: Platform, seed: number): Promise<{ uploaded: str
     {
       ...parts,
       wal: new MemberWal(disk, "/data/wal"),
-      work: new WorkDirectory(platform, "/work"),
+      work: new WorkDirectory(platform, "/follower"),
       tool: { verify: noBase, encrypt: noBase },
     },
     true,
