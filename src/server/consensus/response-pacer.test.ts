@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { SeededRandom } from "../../platform/virtual/index.ts";
 import { ResponsePacer } from "./response-pacer.ts";
 
 const timeoutMs = 7_000;
@@ -39,6 +40,21 @@ class PacedMember {
     this.pass(afterMs);
   }
 
+  /** Makes writes of 5 kB for the duration of one WAL write, which stores the earlier ones. @returns how many are delayed. */
+  writeDuringFsync(ms: number, bytesPerMs: number): number {
+    const [bytes, index] = [this.#backlog.unsavedBytes, this.#index];
+    let delayed = 0;
+    for (let leftMs = ms; leftMs > 0; leftMs -= 5_000 / bytesPerMs) {
+      this.pass(Math.min(leftMs, 5_000 / bytesPerMs));
+      if (this.write(5_000) !== undefined) delayed++;
+    }
+    this.#backlog.savedBytes += bytes;
+    this.#backlog.unsavedBytes -= bytes;
+    this.#durableIndex = index;
+    this.pass(0);
+    return delayed;
+  }
+
   async msUntil(delay: Promise<unknown> | undefined): Promise<number> {
     const startedMs = this.#nowMs;
     while (!(await Promise.race([delay?.then(() => true) ?? true, Promise.resolve().then(() => false)])))
@@ -68,6 +84,15 @@ test("a slow WAL write lowers the burst, until the disk has been fast for a whil
   member.completeWrite(10);
   member.pass(1_000);
   expect(member.burst()).toBeGreaterThan(450_000);
+});
+
+test.each(Array.from({ length: 50 }, (_, seed) => seed))("slow flushes delay no response, seed %d", (seed) => {
+  const random = new SeededRandom(seed);
+  const member = new PacedMember();
+  const [flushMs, bytesPerMs] = [1_000 + random.below(1_001), 50 + random.below(250)];
+  for (let write = 0; write < 5; write++) member.writeDuringFsync(10 + random.below(200), bytesPerMs);
+  const durations = Array.from({ length: 20 }, () => (1 + random.below(4)) * flushMs);
+  expect(durations.filter((ms) => member.writeDuringFsync(ms, bytesPerMs) > 0)).toEqual([]);
 });
 
 test("a delay grows with the bytes that wait, and ends at the request timeout", async () => {

@@ -24,10 +24,13 @@ const RATE_MAX = 2_000;
 const RATE_MIN = 32;
 /** The share of the WAL's measured rate that is granted. The database writes the same bytes again, and the backlog must shrink. */
 const RATE_SHARE = 1 / 4;
-/** A smaller WAL write shows the disk's latency. */
+/** A WAL write shows the disk's latency if it is smaller than this, or has fewer bytes per second. */
 const SLOW_WRITE_BYTES = 64 << 10;
-/** A write shows the bandwidth if it exceeds the latency by this much. An fsync may also wait for the journal, or for the database's fsync. */
-const EXCESS = { latencies: 2.5, msMin: 500, msMax: 5_000 };
+/**
+ * A write shows the bandwidth if it exceeds the latency by this much. On ext4 an fsync takes one to four flushes: two for its own
+ * journal commit, after two for that of the database's fsync.
+ */
+const EXCESS = { latencies: 3.5, msMin: 500, msMax: 7_000 };
 /** The rate returns to its maximum with the first fast write this long after the last slow one. */
 const RECOVERY_MS = 30_000;
 /** Added to each delay. Otherwise a writer that has used up the credit would continue at the full rate on a disk that is not yet measured. */
@@ -119,7 +122,7 @@ export class ResponsePacer {
 
   #measure(bytes: number, tookMs: number): void {
     const rate = clamp((RATE_SHARE * bytes) / tookMs, RATE_MIN, RATE_MAX);
-    if (bytes < SLOW_WRITE_BYTES) this.#latencyMs = tookMs;
+    if (bytes < SLOW_WRITE_BYTES * Math.max(1, tookMs / 1000)) this.#latencyMs = tookMs;
     if (tookMs - this.#latencyMs >= clamp(EXCESS.latencies * this.#latencyMs, EXCESS.msMin, EXCESS.msMax)) {
       this.#rate = rate;
       this.#slowWriteEndedMs = this.#nowMs;
