@@ -51,9 +51,7 @@ export function applyMemoryLimit(limit: MemoryLimit, log: Logger): void {
 
 export function logMemoryBudget({ bytes, source }: MemoryLimit, log: Logger): void {
   const budget = memoryBudget(bytes, totalmem());
-  // Programs may read `held-raft-log-bytes`, the size of the Raft log in memory during a snapshot transfer.
-  const heldRaftLogBytes = budget.raftLogBytes;
-  const parts = Object.entries({ ...budget, heldRaftLogBytes, heapCeilingBytes: heapCeilingBytes() });
+  const parts = Object.entries({ ...budget, heapCeilingBytes: heapCeilingBytes() });
   const fields = parts.map(([name, size]) => [name.replace(/[A-Z]/g, "-$&").toLowerCase(), size] as const);
   log.info("memory budget", { source, "limit-bytes": bytes, ...Object.fromEntries(fields) });
 }

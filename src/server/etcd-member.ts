@@ -205,7 +205,7 @@ export class EtcdMember implements Member {
     this.#cluster = cluster;
     this.#background = background;
     this.#leadership = leadership;
-    this.#space = new SpaceComponents({ base, state, spaceAlarm, spaceUsage: background.usage });
+    this.#space = new SpaceComponents({ base, state, spaceAlarm, spaceUsage: background.usage, walVolume });
     this.#entries = entries;
     this.#install = install;
     this.#publication = publication;

@@ -24,8 +24,8 @@ beforeEach(() => {
 afterEach(() => void vi.restoreAllMocks());
 
 /** The follower is down, and has missed 3 MB. */
-async function startScene(snapshotCatchUpEntries = 50, walReplayBytes = 250_000) {
-  const memory = { ...memoryBudget(undefined), raftLogBytes: 200_000, walReplayBytes };
+async function startScene(snapshotCatchUpEntries = 50, walReplayBytes = 250_000, heldRaftLogBytes = 400_000) {
+  const memory = { ...memoryBudget(undefined), raftLogBytes: 200_000, walReplayBytes, heldRaftLogBytes };
   const served = await startServedCluster({ memory, space, maxWals: 2, snapshotCatchUpEntries });
   const { cluster, leader, follower } = served;
   const { clock, disk } = leader.virtual.platform;
@@ -102,6 +102,37 @@ test.each(seeds)("one snapshot is enough under steady writes, seed %d", { timeou
   await expectEqualData(scene);
   await until("the WAL is purged", 70, () => scene.segments().length <= 4 && leader.member.catchUps.length === 0);
 });
+
+test.each(seeds)(
+  "one snapshot is enough if the volume or the memory has space, seed %d",
+  { timeout: 60_000 },
+  async (seed) => {
+    const random = new SeededRandom(seed);
+    const writtenBytes = 15_000_000 + random.below(10_000_000);
+    const [enough, tooLittle] = [1.3 * writtenBytes, (0.5 + 0.2 * random.float()) * writtenBytes];
+    const place = (["memory", "volume", "neither"] as const)[seed % 3];
+    const scene = await startScene(5000, 250_000, place === "memory" ? enough : tooLittle);
+    const { cluster, leader, follower, until } = scene;
+    const { drive } = leader.virtual;
+    await cluster.scheduler.runFor(35_000);
+    drive.capacity = drive.allocated + (place === "volume" ? 2.5 * enough : tooLittle * 1.9);
+    await cluster.scheduler.runFor(6000);
+    void scene.writeSteadily(150);
+    const resume = follower.pauseAt("applyBeforeOpenSnapshot");
+    await cluster.run(cluster.start(follower.virtual));
+    await until("the installation begins", 30, () => follower.virtual.hasLogged('"applying snapshot"'));
+    await cluster.scheduler.runFor(writtenBytes / 150);
+    const entriesInMemory = leader.member.raft.appliedIndex - leader.member.committedLog.firstIndexInMemory;
+    // Two entries take 20 kB.
+    expect(entriesInMemory * 10_000).toBeLessThan(
+      { memory: enough, volume: 1_000_000, neither: 1.1 * tooLittle }[place],
+    );
+    resume();
+    await expectEqualData(scene);
+    expect(scene.snapshots() === 1).toBe(place !== "neither");
+    expect(scene.count('"cause":"volume-full"') > 0).toBe(place === "neither");
+  },
+);
 
 test("an idle leader serves entries whose commit index is not yet in its WAL", async () => {
   // A Raft snapshot would fsync the commit index.

@@ -59,7 +59,7 @@ function createSnapshotter(dataBytes: number) {
     dataDir: { check: () => "inPlace" },
     membership: { toV2Store: () => emptyBytes },
     consistentIndex: { index: 0 },
-    catchUp: { heldIndex: Infinity, beforeCompaction: () => undefined, afterPurge: () => undefined },
+    catchUp: { heldIndex: Infinity, beforeCompaction: (index: number) => index, afterPurge: () => undefined },
     failpoints: {},
     fatal: (error: Error) => {
       throw error;

@@ -54,7 +54,7 @@ const FAILED_SCANS_MAX = 3;
 export interface CatchUpLog {
   readonly heldIndex: number;
   onPurgeNeeded: () => void;
-  beforeCompaction(index: number): void;
+  beforeCompaction(index: number): number;
   afterPurge(keptBytes: number): Promise<void>;
 }
 
@@ -188,8 +188,8 @@ export class Snapshotter {
     const byBytes = Math.min(storage.firstWithin(retainedBytes), appliedIndex) - 1;
     const index = Math.max(appliedIndex - Math.max(1, config.snapshotCatchUpEntries), byBytes);
     if (index < storage.firstIndex()) return;
-    catchUp.beforeCompaction(index);
-    storage.compact(index);
+    const allowedIndex = catchUp.beforeCompaction(index);
+    if (allowedIndex >= storage.firstIndex()) storage.compact(allowedIndex);
   }
 
   /** @returns false after a fatal error, or if the snapshot must wait until the member's files are back in place. */

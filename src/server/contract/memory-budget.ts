@@ -13,6 +13,8 @@ const shares = {
   pooledBytes: { divisor: 24, min: 4, max: 64, unlimited: 24 },
   /** Applied Raft entries kept for lagging followers. */
   raftLogBytes: { divisor: 8, min: 4, max: 128, unlimited: 64 },
+  /** The entries that the receiver of a snapshot needs, if the WAL's volume has less space for them than this. */
+  heldRaftLogBytes: { divisor: 4, min: 8, max: 512, unlimited: 512 },
   /** Entries between two Raft snapshots on disk. A restart reads them all. */
   walReplayBytes: { divisor: 6, min: 8, max: 256, unlimited: 256 },
   /** Writes not yet committed to the database. Proposals wait while it is full. */
@@ -30,7 +32,7 @@ const shares = {
 } as const;
 
 /** These parts grow beyond their share, to a quarter of the limit or of the machine. */
-const growing = { parts: ["proposalBytes", "clientBytes"], divisor: 4 };
+const growing = { parts: ["heldRaftLogBytes", "proposalBytes", "clientBytes"], divisor: 4 };
 
 /** The row cache gets a quarter of what the limit has beyond `after`, or without a limit a small part of the machine. */
 const rowCache = { after: 448, divisor: 4, machineDivisor: 128, min: 1, max: 8192 } as const;

@@ -34,14 +34,14 @@ export interface SpaceComponentsParts {
   readonly state: MemberState;
   readonly spaceAlarm: { raise(callback: () => void): void };
   readonly spaceUsage: Pick<SpaceUsage, "summary">;
+  /** It is polled and reported here, but does not affect the admission of writes. */
+  readonly walVolume: VolumeMonitor;
 }
 
 export class SpaceComponents {
   readonly prefixQuotas: MemberPrefixQuotas;
   readonly #parts: SpaceComponentsParts;
   readonly #volume: VolumeMonitor;
-  /** Only reported: it does not affect the admission of writes. */
-  readonly #walVolume: VolumeMonitor;
   readonly #headroom: Headroom;
   readonly #gate: QuotaAdmission;
   readonly #monitor: ShortageMonitor;
@@ -65,7 +65,6 @@ export class SpaceComponents {
     this.#parts = parts;
     this.#dialer = new HttpDialer({ platform, dialTimeoutMs: peerDialTimeoutMs(config), dial });
     this.#volume = new VolumeMonitor(disk, dirs.snapDir, log, space.volumeReserveBytes);
-    this.#walVolume = new VolumeMonitor(disk, dirs.walDir, log, -1);
     // The proposals of the peers are unknown here; they are assumed to be as large as this member's.
     const inFlightBytes = (): number => consensus.proposals.pendingBytes * applied.confState.voters.length;
     const headroom = new Headroom({ backend, quota, volume: this.#volume, inFlightBytes });
@@ -153,7 +152,7 @@ export class SpaceComponents {
     const { disarmed } = this.#controller;
     const compactions = this.#controller.compactions + this.#compactor.compactions + this.prefixQuotas.compactions;
     const rejected = this.#monitor.rejected;
-    const volumes = { volumeFreeBytes: this.#volume.freeBytes, walVolumeFreeBytes: this.#walVolume.freeBytes };
+    const volumes = { volumeFreeBytes: this.#volume.freeBytes, walVolumeFreeBytes: this.#parts.walVolume.freeBytes };
     return { rejected, reclaimedBytes, compactions, disarmed, ...volumes };
   }
 
@@ -161,7 +160,7 @@ export class SpaceComponents {
     const { lifecycle } = this.#parts.base;
     // In sequence, so that a hung volume that holds both directories occupies only one thread of the pool.
     const pollVolume = (): void => {
-      if (!this.#volume.isPolling) void this.#volume.poll().then(() => this.#walVolume.poll());
+      if (!this.#volume.isPolling) void this.#volume.poll().then(() => this.#parts.walVolume.poll());
     };
     pollVolume();
     lifecycle.every(VOLUME_MS, pollVolume);

@@ -6,6 +6,8 @@
  *
  * That applies to the receiver of a snapshot, and to a follower that waits only for its in-flight appends, because a snapshot
  * would fail its clients' pending writes. Any other follower gets a snapshot, as from etcd. hold.ts decides when to give up.
+ *
+ * If the WAL's volume has less space than the memory budget, a receiver's entries stay in the Raft log in memory instead.
  * See docs/decisions/0022-catch-up-from-the-wal.md.
  */
 import { humanSize } from "../../../base/human-size.ts";
@@ -43,7 +45,14 @@ interface Follower {
   cause: SnapshotCause | undefined;
   /** Why the last hold has ended. */
   released: SnapshotCause | undefined;
-  held: { readonly hold: Hold; readonly feed: WalFeed; readonly termAt: (index: number) => number } | undefined;
+  held: Held | undefined;
+}
+
+interface Held {
+  readonly hold: Hold;
+  readonly place: "wal" | "memory";
+  readonly feed: WalFeed;
+  readonly termAt: (index: number) => number;
 }
 
 export class WalCatchUp implements CompactedLog {
@@ -63,7 +72,7 @@ export class WalCatchUp implements CompactedLog {
 
   /** The WAL must keep the entries after this index. Infinity if no follower needs it. */
   get heldIndex(): number {
-    return Math.min(...[...this.#followers.values()].map(({ held }) => held?.hold.index ?? Infinity));
+    return this.#heldIndexIn("wal");
   }
 
   get followers(): FollowerCatchUp[] {
@@ -75,8 +84,8 @@ export class WalCatchUp implements CompactedLog {
     }));
   }
 
-  /** Call before the entries through `index` leave the Raft log in memory. */
-  beforeCompaction(index: number): void {
+  /** Call before the entries through `index` leave the Raft log in memory. @returns the last index that may leave it. */
+  beforeCompaction(index: number): number {
     const { consensus, bootstrapped } = this.#parts.base;
     const offset = bootstrapped.storage.firstIndex() - 1;
     for (const { id, inflights, match, next } of consensus.node.status().progress.values()) {
@@ -84,6 +93,7 @@ export class WalCatchUp implements CompactedLog {
       const losesEntries = inflights.isFullByBytes && next > offset && heldIndex < index;
       if (losesEntries && this.#followers.get(id)?.held === undefined) this.#hold(id, heldIndex, false);
     }
+    return Math.min(index, this.#heldIndexIn("memory"));
   }
 
   /**
@@ -100,7 +110,8 @@ export class WalCatchUp implements CompactedLog {
     const { heldIndex } = this;
     const details = { "kept-segments-size": humanSize(keptBytes) };
     for (const [id, follower] of this.#followers)
-      if (follower.held?.hold.index === heldIndex) this.#release(id, follower, "volume-full", details);
+      if (follower.held?.place === "wal" && follower.held.hold.index === heldIndex)
+        this.#release(id, follower, "volume-full", details);
   }
 
   snapshotRequested(id: bigint, index: number): void {
@@ -138,9 +149,22 @@ export class WalCatchUp implements CompactedLog {
     return this.#keptBytes > Math.max(0, this.#parts.volume.headroomBytes);
   }
 
+  /** The bytes of entries that the WAL can keep: the segments that stay anyway, and its share of the free space. */
+  get #walCapacity(): number {
+    const { config, bootstrapped } = this.#parts.base;
+    if (config.maxWals === 0) return Infinity;
+    return (config.maxWals - 1) * bootstrapped.wal.segmentSize + Math.max(0, this.#parts.volume.headroomBytes) / 2;
+  }
+
   get #end(): LogEnd {
     const { storage } = this.#parts.base.bootstrapped;
     return { index: storage.lastIndex(), bytes: storage.appendedBytes };
+  }
+
+  #heldIndexIn(place: Held["place"]): number {
+    return Math.min(
+      ...[...this.#followers.values()].map(({ held }) => (held?.place === place ? held.hold.index : Infinity)),
+    );
   }
 
   #follower(id: bigint): Follower {
@@ -157,7 +181,7 @@ export class WalCatchUp implements CompactedLog {
   /** @param index - its term must be in the Raft log in memory. */
   #hold(id: bigint, index: number, hasSnapshot: boolean): void {
     const { config, platform, bootstrapped, consensus } = this.#parts.base;
-    const { raftLogBytes } = config.memory;
+    const { raftLogBytes, heldRaftLogBytes } = config.memory;
     const follower = this.#follower(id);
     const limits = { lagEntries: config.snapshotCatchUpEntries, lagBytes: 2 * raftLogBytes };
     const hold = new Hold(index, hasSnapshot, this.#end, platform.clock.monotonic(), limits);
@@ -173,7 +197,8 @@ export class WalCatchUp implements CompactedLog {
         if (follower.held?.hold === hold) this.#release(id, follower, "wal-unreadable", { index: from, error });
       },
     });
-    follower.held = { hold, feed, termAt };
+    const place = hasSnapshot && this.#walCapacity < heldRaftLogBytes ? "memory" : "wal";
+    follower.held = { hold, place, feed, termAt };
     follower.released = undefined;
     this.#scheduleCheck();
   }
@@ -208,7 +233,8 @@ export class WalCatchUp implements CompactedLog {
     const { base, backend, receivedBytes } = this.#parts;
     const firstIndex = base.bootstrapped.storage.firstIndex();
     if (follower.held === undefined) return progress.state === "replicate" && progress.match >= firstIndex;
-    const outcome = follower.held.hold.check({
+    const { hold, place } = follower.held;
+    const outcome = hold.check({
       nowMs: base.platform.clock.monotonic(),
       progress,
       end: this.#end,
@@ -216,8 +242,10 @@ export class WalCatchUp implements CompactedLog {
       databaseBytes: backend.size,
       receivedBytes: receivedBytes(progress.id),
     });
-    if (outcome !== undefined && outcome !== "caught-up") this.#release(progress.id, follower, outcome);
-    return outcome === "caught-up";
+    if (outcome === "caught-up") return true;
+    const isMemoryFull = place === "memory" && hold.lagBytes > base.config.memory.heldRaftLogBytes;
+    if (outcome !== undefined || isMemoryFull) this.#release(progress.id, follower, outcome ?? "volume-full");
+    return false;
   }
 }
 
