@@ -124,23 +124,15 @@ export class MemberEndpoint {
   /** Writes a snapshot and its SHA-256 to a new file, and fsyncs it. */
   async download(path: string, signal: AbortSignal): Promise<void> {
     const file = await this.#platform.disk.openAsync(path, "createNew", 0o600);
-    // The member may share the disk, and its WAL would wait for one large fsync at the end.
-    let syncing: Promise<unknown> | undefined;
-    let failure: { readonly error: unknown } | undefined;
-    const onProgress = (): void => {
-      syncing ??= file.datasync().then(
-        () => (syncing = undefined),
-        (error: unknown) => (failure = { error }),
-      );
-    };
     try {
-      const download = { endpoint: this.url, log: mute, clientLog: mute, options: { signal }, onProgress };
-      await downloadSnapshot(this.#client, file, download);
-      await syncing;
-      if (failure !== undefined) throw failure.error;
+      await downloadSnapshot(this.#client, file, {
+        endpoint: this.url,
+        log: mute,
+        clientLog: mute,
+        options: { signal },
+      });
       await file.sync();
     } finally {
-      await syncing;
       await file.closeAsync();
     }
   }

@@ -6,12 +6,16 @@ import { methods } from "../methods.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { DiskFile } from "../../platform/disk.ts";
 import type { Logger } from "../../platform/logger.ts";
+import { Writeback } from "../../platform/writeback.ts";
 import { statusText } from "../../wire/errors.ts";
+import type { SnapshotResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { StallDetector, stallSecondsMax } from "./stall-detector.ts";
 
 /** The stream is the database, a multiple of 512 bytes, followed by its SHA-256. */
 const digestBytes = 32;
 const blockBytes = 512;
+/** A blob has 32 KiB, and handing a write to the thread pool costs more than writing that much. */
+const writeBytes = 512 << 10;
 
 export interface Download {
   readonly endpoint: string;
@@ -30,7 +34,7 @@ export interface Progress {
 }
 
 /**
- * Writes the stream to `file` and verifies the trailing digest. Does not fsync.
+ * Writes the stream to `file` and verifies the trailing digest. The caller does the final fsync.
  *
  * @returns the size including the digest, and the storage version reported by the server (empty before 3.6).
  * @throws {ClientError} or {Error} if the stream fails or the digest does not match.
@@ -51,12 +55,11 @@ export async function downloadSnapshot(
   let size = 0;
   let version: string | undefined;
   let reportedSize = 0;
-  for await (const response of readResponses(stream, client.channel.clock, download)) {
+  for await (const response of writeBlobs(readResponses(stream, client.channel.clock, download), file)) {
     if (version === undefined) {
       version = response.version;
       log.info("fetching snapshot", { endpoint });
     }
-    await file.write(response.blob, size);
     size += response.blob.length;
     const total = size + Number(response.remainingBytes);
     if (onProgress !== undefined && size < total && size - reportedSize >= total / 100) {
@@ -79,6 +82,33 @@ export async function downloadSnapshot(
     throw new Error(`expected sha256 [${[...tail].join(" ")}], got [${[...digest].join(" ")}]`);
   }
   return { size, version: version ?? "" };
+}
+
+/** Passes the responses on, and writes their blobs in batches. No call on `file` is in flight when it ends. */
+async function* writeBlobs(
+  responses: AsyncIterable<SnapshotResponse>,
+  file: DiskFile,
+): AsyncIterableIterator<SnapshotResponse> {
+  const writeback = new Writeback();
+  const blobs: Uint8Array[] = [];
+  let written = 0;
+  let received = 0;
+  try {
+    for await (const response of responses) {
+      blobs.push(response.blob);
+      received += response.blob.length;
+      // The first write shows at once whether the file can be written.
+      if (written === 0 || received - written >= writeBytes) {
+        await file.writeMany(blobs.splice(0), written);
+        writeback.wrote(file, received - written);
+        written = received;
+      }
+      yield response;
+    }
+    if (received > written) await file.writeMany(blobs, written);
+  } finally {
+    await writeback.finish();
+  }
 }
 
 async function openStream(client: Client, options: Download["options"], log: Logger) {
