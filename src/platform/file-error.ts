@@ -33,3 +33,17 @@ export function describeFailure(operation: string, path: string, error: unknown)
   if (!(error instanceof DiskError) || reasons[error.code] === undefined) return error;
   return new Error(`${operation} ${path}: ${reasons[error.code]}`, { cause: error });
 }
+
+/** The first {@link DiskError} in the chain of `error` and its causes. */
+export function findDiskError(error: unknown): DiskError | undefined {
+  const seen = new Set<Error>();
+  for (let next: unknown = error; next instanceof Error && !seen.has(next); next = next.cause) {
+    if (next instanceof DiskError) return next;
+    seen.add(next);
+  }
+  return undefined;
+}
+
+export function isVolumeFull(error: unknown): boolean {
+  return ["ENOSPC", "EDQUOT"].includes(findDiskError(error)?.code ?? "");
+}

@@ -3,7 +3,7 @@
  * reason, no acknowledged write is lost, and everything works again once space is free.
  */
 import { spawnSync } from "node:child_process";
-import { existsSync, mkdirSync, readdirSync, rmSync, statfsSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, rmSync, statfsSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from "vitest";
 import type { Client } from "../../src/client/tools/client.ts";
@@ -224,4 +224,25 @@ test("snapshot save, restore and backup: the error names the file, no partial fi
     expect(result.code, result.stderr).toBe(0);
     rmSync(path, { recursive: true });
   }
+});
+
+test("`history --from` needs temporary space only for the database", async () => {
+  server = await ServerProcess.start({ dataDir: join(folder, "history") });
+  const client = connect(server.endpoint);
+  const quorate = (...args: string[]) =>
+    runSync(program("quorate"), [...args, `--endpoints=${server?.endpoint}`], { env: { TMPDIR: disk } });
+  // These keys exceed the memory of the sorter.
+  await Promise.all(Array.from({ length: 700 }, (_, key) => put(client, `${key}`.padEnd(10_000), "")));
+  await put(client, "/config", "compacted value");
+  const repository = join(folder, "repository");
+  expect(quorate("backup", "save", `--dir=${repository}`)).toMatchObject({ code: 0 });
+  const revision = BigInt(await put(client, "/config", "current value"));
+  await client.call(methods.compact, { revision, physical: true }, callOptions);
+  client.close();
+  const [backup] = readdirSync(repository).filter((name) => name.endsWith(".db"));
+  fillUpTo(statSync(join(repository, backup)).size + 3 * megabyte);
+  expect(quorate("history", "/config", `--from=${repository}`)).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining("compacted value"),
+  });
 });

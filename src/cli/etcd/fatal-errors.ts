@@ -1,7 +1,7 @@
 /** The final log entry of a member that fails to start or stops, with advice for the operator where there is any. */
 import { InvariantError } from "../../base/assert.ts";
 import { CorruptionError } from "../../base/corruption.ts";
-import { DiskError } from "../../platform/disk.ts";
+import { findDiskError, isVolumeFull } from "../../platform/file-error.ts";
 import { DisplacedFileError } from "../../platform/file-location.ts";
 import { LogMismatchError } from "../../raft/errors.ts";
 import {
@@ -86,17 +86,7 @@ function adviceFor(error: Error): string | undefined {
   if (error instanceof DifferentDataError) return "restart the member: it then downloads the data from a peer";
   if (error instanceof DisplacedFileError)
     return "move the files back and restart the member, or replace it with `quorate member replace`";
-  if (["ENOSPC", "EDQUOT"].includes(findDiskError(error)?.code ?? ""))
+  if (isVolumeFull(error))
     return "free space on the file system, then restart the member; acknowledged writes are safe";
-  return undefined;
-}
-
-/** The first {@link DiskError} in the chain of `error` and its causes. */
-function findDiskError(error: Error): DiskError | undefined {
-  const seen = new Set<Error>();
-  for (let next: unknown = error; next instanceof Error && !seen.has(next); next = next.cause) {
-    if (next instanceof DiskError) return next;
-    seen.add(next);
-  }
   return undefined;
 }

@@ -20,13 +20,15 @@ test("totals match a reference map for any table size, number of merge passes an
     fc.constantFrom(1, 2000, 1e9),
     fc.constantFrom(2, 5, 256),
     fc.oneof(fc.constantFrom(0, Infinity), fc.nat(2_000_000)),
-    (all, tableBytes, runsPerMerge, freeBytes) => {
+    fc.nat(400),
+    (all, tableBytes, runsPerMerge, freeBytes, movedAt) => {
       const totals = new KeySorter(keyTotalFormat, {
         createFile: files.create(freeBytes),
         limits: { tableBytes, runsPerMerge },
       });
       const expected = new Map<string, KeyTotal>();
-      for (const { key, bytes, isTombstone } of all) {
+      for (const [at, { key, bytes, isTombstone }] of all.entries()) {
+        if (at === movedAt) totals.moveToMemory();
         const before = expected.get(key) ?? { rows: 0, bytes: 0 };
         expected.set(key, {
           key,
@@ -40,6 +42,9 @@ test("totals match a reference map for any table size, number of merge passes an
         Buffer.compare(Buffer.from(a.key, "latin1"), Buffer.from(b.key, "latin1"));
       for (let round = 0; round < 2; round++)
         expect([...runToCompletion(totals.sorted())]).toEqual([...expected.values()].sort(byBytes));
+      totals.moveToMemory();
+      expect(files.counts.open).toBe(0);
+      expect([...runToCompletion(totals.sorted())]).toEqual([...expected.values()].sort(byBytes));
       totals.close();
     },
   );

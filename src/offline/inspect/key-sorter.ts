@@ -110,6 +110,16 @@ export class KeySorter<Item extends Keyed> {
     return this.#runs.length === 0 ? this.#readTable() : this.#mergeTwo(this.#merge(this.#runs), this.#readTable());
   }
 
+  /** Frees the file's space, and keeps all later records in memory too. @returns false if there was no file. */
+  moveToMemory(): boolean {
+    if (this.#file === undefined) return false;
+    this.#hasFileFailed = true;
+    for (const item of runToCompletion(this.sorted())) this.#table.set(item.key, item);
+    this.#runs = [];
+    this.close();
+    return true;
+  }
+
   close(): void {
     this.#file?.close();
     this.#file = undefined;

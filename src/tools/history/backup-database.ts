@@ -4,6 +4,7 @@ import type { Repository } from "../../backup/repository/repository.ts";
 import { materialize } from "../../offline/restore/materialize.ts";
 import { openBase } from "../../offline/restore/open-base.ts";
 import { planRestore, type RestorePlan } from "../../offline/restore/restore-plan.ts";
+import { isVolumeFull } from "../../platform/file-error.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { tryRemoveAsync } from "../../platform/try-remove.ts";
 import { BoltDb } from "../../storage/bbolt/db.ts";
@@ -22,10 +23,13 @@ export interface BackupDatabaseOptions {
 /** A transaction that a method returns is valid until the next call. */
 export class BackupDatabase {
   readonly #options: BackupDatabaseOptions;
+  readonly #freeSpace: () => boolean;
   #loaded: { readonly db: BoltDb; readonly tx: Tx; readonly source: string | undefined } | undefined;
 
-  constructor(options: BackupDatabaseOptions) {
+  /** @param freeSpace - called if the volume is full. Returns whether it has freed some space. */
+  constructor(options: BackupDatabaseOptions, freeSpace: () => boolean) {
     this.#options = options;
+    this.#freeSpace = freeSpace;
   }
 
   /** @param revision - one of the span. */
@@ -70,7 +74,12 @@ export class BackupDatabase {
     this.close();
     await tryRemoveAsync(platform.disk, path);
     report(`Reading the backup up to revision ${revision}`);
-    await build();
+    try {
+      await build();
+    } catch (error) {
+      if (isVolumeFull(error) && this.#freeSpace()) return this.#load(source, revision, build);
+      throw error;
+    }
     const db = BoltDb.open(platform.disk, path, { readOnly: true });
     this.#loaded = { db, tx: db.begin(false), source };
     return this.#loaded.tx;

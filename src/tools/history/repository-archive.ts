@@ -52,7 +52,7 @@ export class RepositoryArchive implements Archive {
 
   constructor(options: RepositoryArchiveOptions) {
     this.#options = options;
-    this.#database = new BackupDatabase(options);
+    this.#database = new BackupDatabase(options, () => this.#checkpoints.some(({ keys }) => keys.moveToMemory()));
     this.#space = { createFile: unlinkedFiles(options.platform.disk, `${options.path}.keys`) };
   }
 
