@@ -2,7 +2,7 @@
  * npm run bench -- maintenance: the procedures of the Kubernetes guide on three members with mutual TLS, a large database and steady
  * writes. quorate's members have a memory limit, and etcd's have none. It fails if a procedure fails or the members' hashes differ.
  *
- * Needs Linux, and about six times the database's size on disk. `--folder` keeps the server logs.
+ * Needs Linux, and about eight times the database's size on disk. `--folder` keeps the server logs.
  */
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
