@@ -103,7 +103,7 @@ test.skipIf(!hasScript)(
     const onTerminal = (line: string): string =>
       runSync("script", ["-qec", `'${program("etcdctl")}' ${line}`, join(folder, "typescript")], { cwd: folder })
         .stdout;
-    expect(onTerminal(args.join(" "))).toMatch(/\rRunning for \d+ s\r {15,}\r\S/);
+    expect(onTerminal(args.join(" "))).toMatch(/\rRunning for \d+ s\r {15,}\r.\[A\r\n\S/);
     expect(runSync(program("etcdctl"), args).stderr).not.toContain("\r");
     for (const data of ["defrag -w json", "endpoint hashkv"])
       expect(onTerminal([...args.slice(0, -1), data].join(" "))).not.toContain("Running for");

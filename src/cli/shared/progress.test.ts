@@ -26,7 +26,7 @@ test("file I/O is shown after two seconds, without the event loop, and erased at
   progress.stop();
   time.nowMs = 9000;
   countFileBytes(1);
-  expect(take()).toEqual([`\r${" ".repeat(writes[0].length - 1)}\r`]);
+  expect(take()).toEqual([`\r${" ".repeat(writes[0].length - 1)}\r\x1b[A\n`]);
 });
 
 test("a bar fits in 80 columns, and does not overwrite a prompt", () => {
@@ -37,7 +37,7 @@ test("a bar fits in 80 columns, and does not overwrite a prompt", () => {
   progress.interrupt(false);
   time.nowMs = 4000;
   progress.show(1, 2);
-  expect(take()).toEqual([`\r${" ".repeat(79)}\r`]);
+  expect(take()).toEqual([`\r${" ".repeat(79)}\r\x1b[A\n`]);
   progress.interrupt(true);
   progress.show(1, 2);
   expect(take()).toEqual([expect.stringContaining("1 / 2 [")]);

@@ -9,6 +9,8 @@ const redrawMs = 200;
 const columns = 79;
 /** Smaller amounts are configuration files and certificates. */
 const shownBytesMin = 1 << 20;
+/** Moves the cursor up and down again. A program that reads the terminal, as with `ssh -t`, gets the next output at the start of a line. */
+const invisibleLineEnd = "\r\x1b[A\n";
 
 export class Progress {
   readonly #write: (text: string) => void;
@@ -68,7 +70,7 @@ export class Progress {
 
   #replace(line: string): void {
     if (line === this.#shown) return;
-    this.#write(`\r${line.padEnd(this.#shown.length)}${line === "" ? "\r" : ""}`);
+    this.#write(`\r${line.padEnd(this.#shown.length)}${line === "" ? invisibleLineEnd : ""}`);
     this.#shown = line;
   }
 }
