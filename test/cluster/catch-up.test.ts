@@ -103,34 +103,41 @@ test.each(seeds)("one snapshot is enough under steady writes, seed %d", { timeou
   await until("the WAL is purged", 70, () => scene.segments().length <= 4 && leader.member.catchUps.length === 0);
 });
 
-test.each(seeds)(
-  "one snapshot is enough if the volume or the memory has space, seed %d",
+/** Sizes are multiples of the bytes that are written during the installation. */
+const spaces = [
+  { name: "only in memory", memory: 1.3, volume: 1.1, growth: 0, inMemory: 1.3, isEnough: true },
+  { name: "only in memory, as the database grows", memory: 1.3, volume: 2.8, growth: 1, inMemory: 1.3, isEnough: true },
+  { name: "only on the volume", memory: 0.6, volume: 3.3, growth: 0, inMemory: 0.1, isEnough: true },
+  { name: "nowhere", memory: 0.6, volume: 1.1, growth: 0, inMemory: 0.7, isEnough: false },
+];
+
+test.each(spaces.flatMap((each) => seeds.slice(0, fullOr(3, 1)).map((seed) => ({ ...each, seed }))))(
+  "a receiver's entries have space $name, seed $seed",
   { timeout: 60_000 },
-  async (seed) => {
-    const random = new SeededRandom(seed);
-    const writtenBytes = 15_000_000 + random.below(10_000_000);
-    const [enough, tooLittle] = [1.3 * writtenBytes, (0.5 + 0.2 * random.float()) * writtenBytes];
-    const place = (["memory", "volume", "neither"] as const)[seed % 3];
-    const scene = await startScene(5000, 250_000, place === "memory" ? enough : tooLittle);
+  async ({ memory, volume, growth, inMemory, isEnough, seed }) => {
+    const [bytesPerMs, seconds] = [150, 100 + new SeededRandom(seed).below(60)];
+    const writtenBytes = bytesPerMs * seconds * 1000;
+    const scene = await startScene(5000, 250_000, memory * writtenBytes);
     const { cluster, leader, follower, until } = scene;
     const { drive } = leader.virtual;
     await cluster.scheduler.runFor(35_000);
-    drive.capacity = drive.allocated + (place === "volume" ? 2.5 * enough : tooLittle * 1.9);
+    drive.capacity = drive.allocated + volume * writtenBytes;
     await cluster.scheduler.runFor(6000);
-    void scene.writeSteadily(150);
+    void scene.writeSteadily(bytesPerMs);
     const resume = follower.pauseAt("applyBeforeOpenSnapshot");
     await cluster.run(cluster.start(follower.virtual));
     await until("the installation begins", 30, () => follower.virtual.hasLogged('"applying snapshot"'));
-    await cluster.scheduler.runFor(writtenBytes / 150);
+    for (let second = 0; second < seconds; second++) {
+      await cluster.scheduler.runFor(1000);
+      drive.capacity -= growth * bytesPerMs * 1000;
+    }
     const entriesInMemory = leader.member.raft.appliedIndex - leader.member.committedLog.firstIndexInMemory;
     // Two entries take 20 kB.
-    expect(entriesInMemory * 10_000).toBeLessThan(
-      { memory: enough, volume: 1_000_000, neither: 1.1 * tooLittle }[place],
-    );
+    expect(entriesInMemory * 10_000).toBeLessThan(inMemory * writtenBytes);
     resume();
     await expectEqualData(scene);
-    expect(scene.snapshots() === 1).toBe(place !== "neither");
-    expect(scene.count('"cause":"volume-full"') > 0).toBe(place === "neither");
+    expect(scene.snapshots() === 1).toBe(isEnough);
+    expect(scene.count('"cause":"volume-full"') === 0).toBe(isEnough);
   },
 );
 

@@ -149,11 +149,14 @@ export class WalCatchUp implements CompactedLog {
     return this.#keptBytes > Math.max(0, this.#parts.volume.headroomBytes);
   }
 
-  /** The bytes of entries that the WAL can keep: the segments that stay anyway, and its share of the free space. */
+  /**
+   * The bytes of entries that the WAL can keep: the segments that stay anyway, and a third of the free space. The database may
+   * grow by another third, and {@link afterPurge} leaves the last one free.
+   */
   get #walCapacity(): number {
     const { config, bootstrapped } = this.#parts.base;
     if (config.maxWals === 0) return Infinity;
-    return (config.maxWals - 1) * bootstrapped.wal.segmentSize + Math.max(0, this.#parts.volume.headroomBytes) / 2;
+    return (config.maxWals - 1) * bootstrapped.wal.segmentSize + Math.max(0, this.#parts.volume.headroomBytes) / 3;
   }
 
   get #end(): LogEnd {
