@@ -1,7 +1,7 @@
 # The static pod that kubeadm 1.34 writes to /etc/kubernetes/manifests/etcd.yaml; only the image differs. kubeadm generates this
 # manifest when its ClusterConfiguration contains:
 #
-#     etcd: {local: {imageRepository: registry.example.com/quorate, imageTag: 3.6.18-quorate.0.7.0}}
+#     etcd: {local: {imageRepository: registry.example.com/quorate, imageTag: 3.6.18-quorate.0.8.0}}
 #
 # To use this file directly, fill in the node's name and address. Scheduled backups need three more flags and a mount for their directory.
 apiVersion: v1
@@ -37,7 +37,7 @@ spec:
         - --snapshot-count=10000
         - --trusted-ca-file=/etc/kubernetes/pki/etcd/ca.crt
         - --watch-progress-notify-interval=5s
-      image: registry.example.com/quorate/etcd:3.6.18-quorate.0.7.0
+      image: registry.example.com/quorate/etcd:3.6.18-quorate.0.8.0
       imagePullPolicy: IfNotPresent
       livenessProbe:
         failureThreshold: 8
