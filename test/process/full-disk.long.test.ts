@@ -226,16 +226,18 @@ test("snapshot save, restore and backup: the error names the file, no partial fi
   }
 });
 
-test("`history --from` needs temporary space only for the database", async () => {
+test("`history --from` and `undelete --from` need temporary space only for the database", async () => {
   server = await ServerProcess.start({ dataDir: join(folder, "history") });
   const client = connect(server.endpoint);
   const quorate = (...args: string[]) =>
     runSync(program("quorate"), [...args, `--endpoints=${server?.endpoint}`], { env: { TMPDIR: disk } });
   // These keys exceed the memory of the sorter.
-  await Promise.all(Array.from({ length: 700 }, (_, key) => put(client, `${key}`.padEnd(10_000), "")));
+  await Promise.all(Array.from({ length: 700 }, (_, key) => put(client, `/${key}`.padEnd(10_000), "")));
   await put(client, "/config", "compacted value");
+  await put(client, "/deleted", "deleted value");
   const repository = join(folder, "repository");
   expect(quorate("backup", "save", `--dir=${repository}`)).toMatchObject({ code: 0 });
+  await client.call(methods.deleteRange, { key: Buffer.from("/deleted") }, callOptions);
   const revision = BigInt(await put(client, "/config", "current value"));
   await client.call(methods.compact, { revision, physical: true }, callOptions);
   client.close();
@@ -244,5 +246,9 @@ test("`history --from` needs temporary space only for the database", async () =>
   expect(quorate("history", "/config", `--from=${repository}`)).toMatchObject({
     code: 0,
     stdout: expect.stringContaining("compacted value"),
+  });
+  expect(quorate("undelete", "/", `--from=${repository}`, "--dry-run")).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining("/deleted"),
   });
 });

@@ -33,6 +33,8 @@ export interface SortSpace {
   /** A sorter calls it at most once. */
   readonly createFile: TemporaryFiles;
   readonly limits?: SortLimits;
+  /** The sorters that have a file. They maintain it, so that the owner of the space can free it for another purpose. */
+  readonly users?: Set<{ moveToMemory(): void }>;
 }
 
 /** About 30,000 keys of Kubernetes in a run, and 7 million in one merge. */
@@ -53,6 +55,7 @@ export class KeySorter<Item extends Keyed> {
   readonly #format: RecordFormat<Item>;
   readonly #createFile: TemporaryFiles;
   readonly #limits: SortLimits;
+  readonly #users: SortSpace["users"];
   readonly #table = new Map<string, Item>();
   #tableBytes = 0;
   #file: DiskFile | undefined;
@@ -61,10 +64,11 @@ export class KeySorter<Item extends Keyed> {
   #runs: Run[] = [];
   #hasFileFailed = false;
 
-  constructor(format: RecordFormat<Item>, { createFile, limits = defaultLimits }: SortSpace) {
+  constructor(format: RecordFormat<Item>, { createFile, limits = defaultLimits, users }: SortSpace) {
     this.#format = format;
     this.#createFile = createFile;
     this.#limits = limits;
+    this.#users = users;
   }
 
   /** Whether {@link spill} must be called before more records are added. */
@@ -110,19 +114,19 @@ export class KeySorter<Item extends Keyed> {
     return this.#runs.length === 0 ? this.#readTable() : this.#mergeTwo(this.#merge(this.#runs), this.#readTable());
   }
 
-  /** Frees the file's space, and keeps all later records in memory too. @returns false if there was no file. */
-  moveToMemory(): boolean {
-    if (this.#file === undefined) return false;
+  /** Frees the file's space, and keeps all later records in memory too. It ends a running iteration. */
+  moveToMemory(): void {
+    if (this.#file === undefined) return;
     this.#hasFileFailed = true;
     for (const item of runToCompletion(this.sorted())) this.#table.set(item.key, item);
     this.#runs = [];
     this.close();
-    return true;
   }
 
   close(): void {
     this.#file?.close();
     this.#file = undefined;
+    this.#users?.delete(this);
   }
 
   #combine(older: Item, newer: Item): Item {
@@ -181,7 +185,9 @@ export class KeySorter<Item extends Keyed> {
 
   #append(bytes: Uint8Array): boolean {
     try {
-      (this.#file ??= this.#createFile()).writeSync(bytes, this.#fileBytes);
+      this.#file ??= this.#createFile();
+      this.#users?.add(this);
+      this.#file.writeSync(bytes, this.#fileBytes);
       this.#fileBytes += bytes.length;
       return true;
     } catch (error) {

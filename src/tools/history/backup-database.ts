@@ -1,6 +1,7 @@
 /** Rebuilds a backup into a database file that keeps all its revisions. One such file exists at a time. */
 import { describeDispute } from "../../backup/catalog.ts";
 import type { Repository } from "../../backup/repository/repository.ts";
+import type { SortSpace } from "../../offline/inspect/key-sorter.ts";
 import { materialize } from "../../offline/restore/materialize.ts";
 import { openBase } from "../../offline/restore/open-base.ts";
 import { planRestore, type RestorePlan } from "../../offline/restore/restore-plan.ts";
@@ -23,13 +24,13 @@ export interface BackupDatabaseOptions {
 /** A transaction that a method returns is valid until the next call. */
 export class BackupDatabase {
   readonly #options: BackupDatabaseOptions;
-  readonly #freeSpace: () => boolean;
+  readonly #space: SortSpace;
   #loaded: { readonly db: BoltDb; readonly tx: Tx; readonly source: string | undefined } | undefined;
 
-  /** @param freeSpace - called if the volume is full. Returns whether it has freed some space. */
-  constructor(options: BackupDatabaseOptions, freeSpace: () => boolean) {
+  /** @param space - its users move to memory if the database does not fit. */
+  constructor(options: BackupDatabaseOptions, space: SortSpace) {
     this.#options = options;
-    this.#freeSpace = freeSpace;
+    this.#space = space;
   }
 
   /** @param revision - one of the span. */
@@ -77,8 +78,11 @@ export class BackupDatabase {
     try {
       await build();
     } catch (error) {
-      if (isVolumeFull(error) && this.#freeSpace()) return this.#load(source, revision, build);
-      throw error;
+      const sorters = [...(this.#space.users ?? [])];
+      if (!isVolumeFull(error) || sorters.length === 0) throw error;
+      report("The temporary directory is full, so the sorted keys move to memory");
+      for (const sorter of sorters) sorter.moveToMemory();
+      return this.#load(source, revision, build);
     }
     const db = BoltDb.open(platform.disk, path, { readOnly: true });
     this.#loaded = { db, tx: db.begin(false), source };

@@ -35,9 +35,10 @@ const allKeys = prefixRange(new Uint8Array());
 export class RepositoryArchive implements Archive {
   readonly doubts: string[] = [];
   ignored: string | undefined;
+  /** Beside the database, which takes precedence if the volume is full. */
+  readonly space: SortSpace;
   readonly #options: RepositoryArchiveOptions;
   readonly #database: BackupDatabase;
-  readonly #space: SortSpace;
   #spans: Spans | undefined;
   #forks: ReadonlyMap<Span, Fork> = new Map();
   /** The last usable revision of each span that was examined; 0 if there is none. */
@@ -52,8 +53,8 @@ export class RepositoryArchive implements Archive {
 
   constructor(options: RepositoryArchiveOptions) {
     this.#options = options;
-    this.#database = new BackupDatabase(options, () => this.#checkpoints.some(({ keys }) => keys.moveToMemory()));
-    this.#space = { createFile: unlinkedFiles(options.platform.disk, `${options.path}.keys`) };
+    this.space = { createFile: unlinkedFiles(options.platform.disk, `${options.path}.keys`), users: new Set() };
+    this.#database = new BackupDatabase(options, this.space);
   }
 
   async historyUpTo(revision: bigint): Promise<History | undefined> {
@@ -96,7 +97,7 @@ export class RepositoryArchive implements Archive {
     if (plan.revision === undefined) throw new Error("the repository is encrypted; pass --identity-file");
     const revision = BigInt(plan.revision);
     const checkpoint = revision > cluster.newest ? undefined : await this.#readCluster(revision);
-    const history = new FileHistory(await this.#database.openPlan(plan), this.#space, revision);
+    const history = new FileHistory(await this.#database.openPlan(plan), this.space, revision);
     const name = plan.timeline === undefined ? plan.base.key : `timeline ${plan.timeline.id}`;
     this.#spans ??= await this.#listSpans();
     const fork = [...this.#forks].find(([span]) => span.name === name)?.[1];
@@ -113,13 +114,13 @@ export class RepositoryArchive implements Archive {
   /** The result is valid until the next call, or for as long as it is `#checkpoint`. */
   async #readCheckpoint(history: History, range: KeyRange, revision: bigint, writtenBy?: bigint): Promise<Checkpoint> {
     for (const each of this.#checkpoints) if (each !== this.#checkpoint) each.keys.close();
-    const checkpoint = await readCheckpoint(history, this.#space, range, revision, writtenBy);
+    const checkpoint = await readCheckpoint(history, this.space, range, revision, writtenBy);
     this.#checkpoints = this.#checkpoint === undefined ? [checkpoint] : [this.#checkpoint, checkpoint];
     return checkpoint;
   }
 
   async #read({ span, target }: Piece, newest: number): Promise<History> {
-    return new FileHistory(await this.#database.openSpan(span, target), this.#space, BigInt(newest));
+    return new FileHistory(await this.#database.openSpan(span, target), this.space, BigInt(newest));
   }
 
   #limitOf(span: Span): number {
@@ -145,7 +146,7 @@ export class RepositoryArchive implements Archive {
       const checkpoint = await this.#readCheckpoint(await this.#read(piece, piece.newest), allKeys, joint);
       const history = new FileHistory(
         await this.#database.openSpan(span, Math.max(span.from, piece.oldest)),
-        this.#space,
+        this.space,
         joint,
       );
       isShared = history.oldest <= joint && (await leadsTo(history, checkpoint));
@@ -166,7 +167,7 @@ export class RepositoryArchive implements Archive {
     const checkpoint = isKnown ? undefined : previous || (await this.#readCluster(BigInt(revision), BigInt(target)));
     const history = new FileHistory(
       await this.#database.openSpan(span, target),
-      this.#space,
+      this.space,
       BigInt(Math.min(target, limit)),
     );
     if (history.oldest > Math.min(revision, limit)) return "too new";

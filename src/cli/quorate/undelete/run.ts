@@ -119,7 +119,7 @@ async function select(
           const isOfArchive = flags.changed("timeline") || flags.changed("cluster-id");
           return selectKeys(
             scope,
-            { cluster, archive, space },
+            { cluster, archive, space: archive?.space ?? space },
             revision > 0n ? { revision, isOfArchive, history } : undefined,
           );
         },
