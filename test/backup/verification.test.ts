@@ -16,6 +16,7 @@ import { FlagSet } from "../../src/cli/shared/flags.ts";
 import { NodeDisk } from "../../src/platform/node/disk.ts";
 import { mute } from "../../src/platform/quiet-logger.ts";
 import { eventually } from "../support/eventually.ts";
+import { testPlatform } from "../support/member.ts";
 import { Scenario } from "./scenario.ts";
 
 let scenario: Scenario;
@@ -287,4 +288,31 @@ test("doctor and preflight count a timeline while its verification holds, and no
   denied.mockRestore();
   await record(tomorrow + 1, "a segment is corrupt");
   expect(await newest()).toBeUndefined();
+});
+
+test("a verification passes whenever the retention deletes during it", async () => {
+  await scenario.start();
+  for (const key of ["a", "b"]) {
+    await scenario.write(key);
+    await scenario.takeBase();
+  }
+  await scenario.write("c");
+  await scenario.stop();
+  const { url } = scenario.target;
+  const original = join(scenario.folder, "original");
+  cpSync(url, original, { recursive: true });
+  const unobserved = new DirectoryStore(testPlatform(), url);
+  const getFrom = unobserved.getFrom.bind(unobserved);
+  let readsLeft = 0;
+  vi.spyOn(DirectoryStore.prototype, "getFrom").mockImplementation(async function* (key, start) {
+    if (--readsLeft === 0) await scenario.prune(keepOne);
+    yield* getFrom(key, start);
+  });
+  let read = 1;
+  for (; readsLeft <= 0; read++) {
+    cpSync(original, url, { recursive: true });
+    readsLeft = read;
+    expect(await scenario.succeed("backup", "verify", url), `before read ${read}`).toContain("HashKV equals");
+  }
+  expect(read).toBeGreaterThan(8);
 });

@@ -4,7 +4,11 @@ import { describeDispute } from "../../../backup/catalog.ts";
 import { isIdentityProblem } from "../../../backup/encrypt.ts";
 import { describePoint, type Repository } from "../../../backup/repository/repository.ts";
 import { getMetadata } from "../../../backup/repository/snapshots.ts";
-import { summarizeTimelines } from "../../../backup/repository/timeline-summary.ts";
+import {
+  summarizeReadable,
+  summarizeTimelines,
+  type TimelineSummary,
+} from "../../../backup/repository/timeline-summary.ts";
 import { recordVerification } from "../../../backup/repository/verification.ts";
 import { messageOf } from "../../../base/errors.ts";
 import { terminalText } from "../../../base/terminal-text.ts";
@@ -16,6 +20,7 @@ import {
   type TimelineVerification,
   verifySnapshot,
   verifyTimeline,
+  type VerifyOptions,
 } from "../../../offline/restore/verify-repository.ts";
 import type { Invocation } from "../../shared/command.ts";
 import { ConsoleLogger } from "../../shared/console-logger.ts";
@@ -23,6 +28,8 @@ import { CommandFailure, ExitCode } from "../../shared/failure.ts";
 import { pointJson } from "./list-command.ts";
 import { withRepository } from "./repository-flags.ts";
 import { withScratch } from "./scratch.ts";
+
+const attemptsMax = 3;
 
 interface Report {
   readonly timelines: TimelineVerification[];
@@ -65,9 +72,11 @@ async function verifyAll(
   const { path, isNewestOnly, print } = options;
   const report: Report = { timelines: [], snapshots: [], problems: [], disputed: [] };
   const newest = isNewestOnly ? -1 : 0;
-  for (const summary of (await summarizeTimelines(store, repository.timeline)).summaries.slice(newest)) {
+  for (const listed of (await summarizeTimelines(store, repository.timeline)).summaries.slice(newest)) {
+    const retained = await verifyRetained(platform, repository, listed, options);
+    if (retained === undefined) continue;
+    const { summary, result } = retained;
     const { timeline } = summary;
-    const result = await verifyTimeline(platform, repository, summary, options);
     const { windows, problems } = result;
     report.timelines.push(result);
     report.problems.push(...problems);
@@ -98,10 +107,36 @@ async function verifyAll(
         `${snapshot.key}: a restored copy has HashKV ${hash} at revision ${revision},${record === undefined ? " and no record to compare it with" : " as recorded"}`,
       );
     } catch (error) {
-      report.problems.push(messageOf(error));
+      const remaining = await listSavedSnapshots(store).catch(() => [snapshot]);
+      if (remaining.some(({ key }) => key === snapshot.key)) report.problems.push(messageOf(error));
     }
   }
   const isEmpty = report.snapshots.length === 0 && report.timelines.every(({ windows }) => windows.length === 0);
   if (isEmpty && report.problems.length === 0) report.problems.push(`${store.url} holds no backup`);
   return report;
+}
+
+/**
+ * Repeats a failed verification if a member's retention has deleted one of its bases meanwhile.
+ *
+ * @returns undefined if it has deleted the whole timeline.
+ */
+async function verifyRetained(
+  platform: Platform,
+  repository: Repository,
+  summary: TimelineSummary,
+  options: VerifyOptions,
+  attempt = 1,
+): Promise<{ readonly summary: TimelineSummary; readonly result: TimelineVerification } | undefined> {
+  const result = await verifyTimeline(platform, repository, summary, options);
+  const hasPassed = result.problems.length === 0 && result.windows.length > 0;
+  // A deletion does not explain a mismatch.
+  const hasMismatch = result.notes.some(({ kind }) => kind === "mismatch");
+  if (hasPassed || hasMismatch || attempt === attemptsMax) return { summary, result };
+  const remaining = await summarizeReadable(repository.store).catch(() => [summary]);
+  const current = remaining.find(({ timeline }) => timeline.id === result.timeline);
+  if (current === undefined) return undefined;
+  const keys = new Set(current.bases.map(({ key }) => key));
+  if (summary.bases.every(({ key }) => keys.has(key))) return { summary, result };
+  return verifyRetained(platform, repository, current, options, attempt + 1);
 }
