@@ -79,6 +79,8 @@ export class ForwardProxy {
     });
     outgoing.on("error", () => response.destroy());
     outgoing.on("response", (incoming) => {
+      // Node.js 26 throws if the destination of a pipeline is already closed.
+      if (response.destroyed) return void incoming.destroy();
       response.writeHead(incoming.statusCode ?? 502, incoming.headers).flushHeaders();
       pipeline(incoming, response, () => undefined);
     });
