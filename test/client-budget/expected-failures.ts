@@ -43,14 +43,15 @@ export const expectedFailures: readonly ExpectedFailure[] = [
     },
   },
   {
-    reason: "a proxied renewal follows its client's puts, which wait while slow clients' puts fill the budget",
-    examples: [{ seed: 39 }],
+    reason: "a proxied renewal follows its client's puts, which wait while slow clients' writes fill the budget",
+    examples: [{ seed: 39 }, { seed: 16558178 }],
     violation: proxiedRenewal,
     explains(call, history) {
-      const slow = history.calls.filter(({ group }) => group?.kind === "slow" && group.operation === "put");
+      const slow = history.calls.filter(({ group }) => group?.kind === "slow" && guarantees.uploads(group));
       return isHeldByProxy(call, history, (ms) => {
         const holding = slow.filter(({ admittedMs, endMs }) => isBetween(ms, admittedMs, endMs));
-        return sum(holding.map(({ request }) => request.body.length)) >= guarantees.roomBytes(history.plan) / 2;
+        const heldBytes = sum(holding.map(({ request }) => request.body.length + request.responseBytes));
+        return heldBytes >= guarantees.roomBytes(history.plan) / 2;
       });
     },
   },
@@ -72,16 +73,17 @@ export const expectedFailures: readonly ExpectedFailure[] = [
     },
   },
   {
-    reason: "a renewal waits for the refusal of its client's overload, which each admission of a put postpones",
-    examples: [{ seed: 19420347 }],
+    reason: "a renewal waits for the refusal of its client's overload, which each admission of a proxied put postpones",
+    examples: [{ seed: 19420347 }, { seed: 16558482 }],
     violation: proxiedRenewal,
     explains(call, history) {
-      const own = history.calls.filter((other) => other.link === call.link && queueOf(other) > 0);
-      const isEndedByRefusal = own.some(
-        ({ stream, endMs }) => stream.outcome === "refused" && isBetween(endMs, call.startMs, call.sentMs),
+      const proxied = history.calls.filter((other) => other.group?.kind === "proxied" && queueOf(other) > 0);
+      const isEndedByRefusal = proxied.some(
+        ({ group, stream, endMs }) =>
+          group === call.group && stream.outcome === "refused" && isBetween(endMs, call.startMs, call.sentMs),
       );
       const isPostponed = (ms: number): boolean =>
-        own.some(({ admittedMs }) => isBetween(ms, admittedMs, admittedMs + refusalDelayMs));
+        proxied.some(({ admittedMs }) => isBetween(ms, admittedMs, admittedMs + refusalDelayMs));
       return isEndedByRefusal && isHeldByProxy(call, history, isPostponed);
     },
   },
@@ -99,6 +101,19 @@ export const expectedFailures: readonly ExpectedFailure[] = [
         sum(ahead.map(({ request }) => Math.min(request.body.length, frameBytes))) / connectionWindowBytes,
       );
       return isAnsweredImmediately(call) && call.sentMs - call.startMs <= windows * (roundTripMs + tickMs);
+    },
+  },
+  {
+    reason: "a slow client's get follows the earlier responses on its own link",
+    examples: [{ seed: 16558346 }],
+    violation: /^progress: a slow client's (medium|large) get waited while the budget had room$/,
+    explains(call, { calls }) {
+      const ahead = calls.filter(
+        ({ link, endMs }) => link === call.link && isBetween(endMs, call.startMs, call.startMs + call.withRoomMs),
+      );
+      const transferMs =
+        (1000 * sum(ahead.map(({ request }) => request.responseBytes))) / call.group!.conduct.bytesPerSecond;
+      return call.withRoomMs <= guarantees.fillMs + transferMs;
     },
   },
   {

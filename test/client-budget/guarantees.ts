@@ -27,7 +27,7 @@ const totalBytes = (groups: readonly Group[]): number => groups.reduce((sum, gro
 export const needsAllAtOnce = ({ kind, operation, callsEach }: Group): boolean =>
   kind === "proxied" && operation === "put" && callsEach > 1;
 
-const uploads = ({ operation }: Group): boolean => operation === "put" || operation === "txn";
+export const uploads = ({ operation }: Group): boolean => operation === "put" || operation === "txn";
 /** Spread over many connections, each request sends one frame before its window shrinks. */
 const firstWindowBytes = (group: Group): number =>
   uploads(group) && group.clients > 3 ? group.clients * group.callsEach * frameBytes : 0;
