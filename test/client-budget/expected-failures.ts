@@ -104,17 +104,14 @@ export const expectedFailures: readonly ExpectedFailure[] = [
     },
   },
   {
-    reason: "a slow client's get follows the earlier responses on its own link",
+    // The guarantees permit this. The checker allows each step only the time of a slow client.
+    reason: "each step of unread large responses holds up their queue for a second",
     examples: [{ seed: 16558346 }],
-    violation: /^progress: a slow client's (medium|large) get waited while the budget had room$/,
-    explains(call, { calls }) {
-      const ahead = calls.filter(
-        ({ link, endMs }) => link === call.link && isBetween(endMs, call.startMs, call.startMs + call.withRoomMs),
-      );
-      const transferMs =
-        (1000 * sum(ahead.map(({ request }) => request.responseBytes))) / call.group!.conduct.bytesPerSecond;
-      return call.withRoomMs <= guarantees.fillMs + transferMs;
-    },
+    violation: /^progress: a slow client's large get waited while the budget had room$/,
+    explains: (call, { plan }) =>
+      plan.groups.some(
+        ({ kind, operation, size }) => kind === "abandoning" && operation === "get" && size === "large",
+      ) && call.withRoomMs <= (guarantees.fillMs / guarantees.stepMs) * stallMs,
   },
   {
     reason: "the responses in the socket buffers of stopped clients fill the budget, so a get waits for their eviction",
