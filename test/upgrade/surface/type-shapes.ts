@@ -7,8 +7,8 @@ import {
   SymbolFlags,
   type Type,
   TypeFlags,
-} from "typescript/unstable/sync";
-import type { ParameterDeclaration } from "typescript/unstable/ast";
+} from "typescript/sync";
+import type { ParameterDeclaration } from "typescript/ast";
 import type { Facts } from "./facts.ts";
 
 const isOptional = ({ flags }: TypeSymbol): boolean => (flags & SymbolFlags.Optional) !== 0;
@@ -88,7 +88,7 @@ export class TypeShapes {
       // The name of a symbol-keyed property ends with an ID that differs between runs.
       const name = property.name.replace(/^__(@\w+)@\d+$/, "$1");
       if (!name.startsWith("@") && property.declarations[0]?.path.includes("/node_modules/")) continue;
-      const kind = this.#describe(`${path}.${name}`, this.#checker.getTypeOfSymbol(property)!, isInput);
+      const kind = this.#describe(`${path}.${name}`, this.#checker.getTypeOfSymbol(property), isInput);
       if (kind !== "undefined") this.#facts.add(path, member(name, kind));
       if (!isOptional(property)) required.push(name);
     }
@@ -98,12 +98,12 @@ export class TypeShapes {
   #addSignature(path: string, signature: Signature, isInput: boolean): void {
     let required = 0;
     for (const [index, parameter] of signature.getParameters().entries()) {
-      const type = this.#checker.getTypeOfSymbol(parameter)!;
+      const type = this.#checker.getTypeOfSymbol(parameter);
       this.#facts.add(path, member(`${index}`, this.#describe(`${path}.${index}`, type, !isInput)));
       const node = parameter.valueDeclaration?.resolve() as ParameterDeclaration | undefined;
       if ((node?.questionToken ?? node?.initializer ?? node?.dotDotDotToken) === undefined) required++;
     }
-    const result = this.#describe(`${path}.result`, this.#checker.getReturnTypeOfSignature(signature)!, isInput);
+    const result = this.#describe(`${path}.result`, this.#checker.getReturnTypeOfSignature(signature), isInput);
     this.#facts.add(path, `requires ${required}`, `returns ${result}`);
   }
 }

@@ -1,8 +1,9 @@
 /** The parts of the public surface that the compiler knows. Unlike a sample run, types include the fields of rare outcomes. */
 import { readFileSync } from "node:fs";
 import { join, relative } from "node:path";
-import { isBinaryExpression, isCallExpression, type Node } from "typescript/unstable/ast";
-import { API, type Project, SymbolFlags, TypeFlags } from "typescript/unstable/sync";
+import { isBinaryExpression, isCallExpression, type Node } from "typescript/ast";
+import { createFileSystemLayer } from "typescript/fs";
+import { API, type Project, SymbolFlags, TypeFlags } from "typescript/sync";
 import { jsonShapes, newWatchShape } from "../../../src/cli/etcdctl/printers/json-shapes.ts";
 import type { Shape } from "../../../src/cli/shared/go-json.ts";
 import * as client from "../../../src/client/api/index.ts";
@@ -23,16 +24,17 @@ const expandedSources = /\/src\/(client\/api|testing)\/|\/node_modules\//;
 const inputTypes = /Options$|^(Comparison|Keys|Operation|Transaction)$/;
 
 /** Removes the return types that hide the fields of a command's JSON, so that the compiler infers them. */
-function readFile(path: string): string | undefined {
-  if (!path.startsWith(join(root, commandsFolder)) || !path.endsWith(".ts")) return undefined;
+function withoutReturnTypes(path: string): string {
   return readFileSync(path, "utf8").replaceAll(/\): (?:object|Record<string, unknown>)(?= \{| =>)/g, ")");
 }
 
 function withProject(collect: (project: Project, facts: Facts) => void): Facts {
-  const api = new API({ cwd: root, fs: { readFile } });
+  const commands = sourceFiles(commandsFolder, ".ts").map((path) => join(root, path));
+  const fileSystem = createFileSystemLayer(commands.map((path) => [path, withoutReturnTypes(path)]));
+  const api = new API({ cwd: root });
   try {
     const facts = new Facts();
-    collect(api.updateSnapshot({ openProjects: [join(root, "tsconfig.json")] }).getProjects()[0], facts);
+    collect(api.createSnapshot({ openProjects: [join(root, "tsconfig.json")], fileSystem }).getProjects()[0], facts);
     return facts;
   } finally {
     api.close();
@@ -49,7 +51,7 @@ export function jsonOutput(): Facts {
         // JSON that is only compared is not output.
         if (isBinaryExpression(node) && node.operatorToken.getText() === "===") return;
         if (isCallExpression(node) && /^(JSON\.stringify|jsonText)$/.test(node.expression.getText())) {
-          const type = checker.getTypeAtLocation(node.arguments[0])!;
+          const type = checker.getTypeAtLocation(node.arguments[0]);
           if ((type.flags & (TypeFlags.StringLike | TypeFlags.Unknown)) === 0) shapes.add(command, type);
         }
         node.forEachChild(visit);
@@ -93,7 +95,7 @@ export function libraryTypes(): Facts {
     for (const { library, name, isValue, symbol } of exported) {
       if ((symbol.flags & SymbolFlags.Type) !== 0)
         shapes.add(`${library} ${name}`, checker.getDeclaredTypeOfSymbol(symbol), inputTypes.test(name));
-      if (isValue) shapes.add(`${library} value ${name}`, checker.getTypeOfSymbol(symbol)!);
+      if (isValue) shapes.add(`${library} value ${name}`, checker.getTypeOfSymbol(symbol));
     }
   });
 }
