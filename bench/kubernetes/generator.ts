@@ -24,7 +24,7 @@ export function buildGenerator(): string {
   } catch (error) {
     throw new UsageError(
       `cannot build the load generator: ${(error as Error).message}\n` +
-        'It needs Go 1.26 or newer (https://go.dev/dl). "npm run bench -- production" measures a small database without Go.',
+        'It needs Go 1.27 or newer (https://go.dev/dl). "npm run bench -- production" measures a small database without Go.',
     );
   }
   return executable;

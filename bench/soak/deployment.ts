@@ -21,7 +21,7 @@ export async function deploy(options: OptionsOf<"soak">, tls: Chain | undefined)
   const { root, work, logs = work } = options;
   mkdirSync(logs, { recursive: true });
   const addon = join(work, "malloc-in-use.node");
-  execFileSync("cc", ["-shared", "-fPIC", "-o", addon, resolve("bench", "soak", "malloc-in-use.c")]);
+  execFileSync("cc", ["-std=gnu23", "-shared", "-fPIC", "-o", addon, resolve("bench", "soak", "malloc-in-use.c")]);
   const start = async (name: string, url: string, args: readonly string[], dataDir?: string): Promise<SoakProcess> => {
     const logFile = join(logs, `${name}.log`);
     rmSync(logFile, { force: true });

@@ -10,14 +10,14 @@
 #include <stdlib.h>
 
 /* The buffer for one TLS record. */
-#define LARGE_ARRAY_BYTES_MIN 16384
+constexpr size_t large_array_bytes_min = 16384;
 
 static atomic_size_t large_array_bytes;
 static atomic_bool is_preloaded;
 
 static size_t counted_bytes(void *array) {
   size_t bytes = malloc_usable_size(array);
-  return bytes >= LARGE_ARRAY_BYTES_MIN ? bytes : 0;
+  return bytes >= large_array_bytes_min ? bytes : 0;
 }
 
 /* libstdc++'s sized and non-throwing variants call these two. */
@@ -26,9 +26,9 @@ void delete_array(void *array) __asm__("_ZdaPv");
 
 void *new_array(size_t bytes) {
   void *array = malloc(bytes);
-  if (array == NULL) abort();
+  if (array == nullptr) abort();
   large_array_bytes += counted_bytes(array);
-  is_preloaded = 1;
+  is_preloaded = true;
   return array;
 }
 
@@ -45,28 +45,28 @@ int napi_set_named_property(handle env, handle object, const char *name, handle 
 int napi_throw_error(handle env, const char *code, const char *message);
 
 static handle number(handle env, size_t value) {
-  handle result = NULL;
+  handle result = nullptr;
   napi_create_double(env, (double)value, &result);
   return result;
 }
 
-static handle in_use(handle env, handle arguments) {
+static handle in_use(handle env, handle) {
   struct mallinfo2 info = mallinfo2();
   return number(env, info.uordblks + info.hblkhd);
 }
 
-static handle in_large_arrays(handle env, handle arguments) {
+static handle in_large_arrays(handle env, handle) {
   return number(env, large_array_bytes);
 }
 
 static void export_function(handle env, handle exports, const char *name, handle (*call)(handle, handle)) {
-  handle function = NULL;
-  napi_create_function(env, NULL, 0, call, NULL, &function);
+  handle function = nullptr;
+  napi_create_function(env, nullptr, 0, call, nullptr, &function);
   napi_set_named_property(env, exports, name, function);
 }
 
 handle napi_register_module_v1(handle env, handle exports) {
-  if (!is_preloaded) napi_throw_error(env, NULL, "the soak needs LD_PRELOAD, and a Node.js that links libstdc++ dynamically");
+  if (!is_preloaded) napi_throw_error(env, nullptr, "the soak needs LD_PRELOAD, and a Node.js that links libstdc++ dynamically");
   export_function(env, exports, "inUse", in_use);
   export_function(env, exports, "inLargeArrays", in_large_arrays);
   return exports;

@@ -12,11 +12,11 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#define REAL(name) ((__typeof__(&name))dlsym(RTLD_NEXT, #name))
-#define POLL_MICROSECONDS 5000
+#define REAL(name) ((typeof(&name))dlsym(RTLD_NEXT, #name))
+constexpr useconds_t poll_microseconds = 5000;
 
 /* The first letter of the control link if it applies to this call, or 0. */
-static char mode_of(int fd, int is_sync) {
+static char mode_of(int fd, bool is_sync) {
   char control[4096] = "", link[32], path[4096] = "";
   if (readlink(getenv("STALL_CONTROL"), control, sizeof control - 1) < 0) return 0;
   if (!is_sync && control[0] != 'w') return 0;
@@ -26,21 +26,21 @@ static char mode_of(int fd, int is_sync) {
 }
 
 /* Returns whether to make the call. */
-static int wait_for_disk(int fd, int is_sync) {
+static bool wait_for_disk(int fd, bool is_sync) {
   int saved = errno;
   char mode;
-  while ((mode = mode_of(fd, is_sync)) != 0 && mode != 'n') usleep(POLL_MICROSECONDS);
+  while ((mode = mode_of(fd, is_sync)) != 0 && mode != 'n') usleep(poll_microseconds);
   errno = saved;
   return mode == 0;
 }
 
 #define STALLED(name, is_sync, ...) return wait_for_disk(fd, is_sync) ? REAL(name)(__VA_ARGS__) : 0
 
-int fsync(int fd) { STALLED(fsync, 1, fd); }
-int fdatasync(int fd) { STALLED(fdatasync, 1, fd); }
-int ftruncate64(int fd, off64_t size) { STALLED(ftruncate64, 0, fd, size); }
-ssize_t pwrite64(int fd, const void *bytes, size_t length, off64_t at) { STALLED(pwrite64, 0, fd, bytes, length, at); }
-ssize_t pwritev64(int fd, const struct iovec *parts, int count, off64_t at) { STALLED(pwritev64, 0, fd, parts, count, at); }
+int fsync(int fd) { STALLED(fsync, true, fd); }
+int fdatasync(int fd) { STALLED(fdatasync, true, fd); }
+int ftruncate64(int fd, off64_t size) { STALLED(ftruncate64, false, fd, size); }
+ssize_t pwrite64(int fd, const void *bytes, size_t length, off64_t at) { STALLED(pwrite64, false, fd, bytes, length, at); }
+ssize_t pwritev64(int fd, const struct iovec *parts, int count, off64_t at) { STALLED(pwritev64, false, fd, parts, count, at); }
 
 /* Builds of libuv without _FILE_OFFSET_BITS=64 call these names, which are the same functions on a 64-bit system. */
 #define ALIAS(name, target) __asm__(".globl " #name "\n.type " #name ", %function\n.set " #name ", " #target)

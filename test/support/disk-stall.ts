@@ -12,7 +12,16 @@ export class DiskStall {
   /** @param folder - for the library and its control file. */
   constructor(folder: string) {
     const library = join(folder, "disk-stall.so");
-    execFileSync("cc", ["-shared", "-fPIC", "-O1", "-o", library, resolve("test/support/disk-stall.c"), "-ldl"]);
+    execFileSync("cc", [
+      "-std=gnu23",
+      "-shared",
+      "-fPIC",
+      "-O1",
+      "-o",
+      library,
+      resolve("test/support/disk-stall.c"),
+      "-ldl",
+    ]);
     // Some Node.js releases submit file operations to io_uring, which bypasses the C library.
     this.env = { LD_PRELOAD: library, STALL_CONTROL: join(folder, "disk-stall"), UV_USE_IO_URING: "0" };
   }

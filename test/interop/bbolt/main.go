@@ -84,7 +84,7 @@ func writeRandomly(db *bolt.DB, seedText, countText string) error {
 		return err
 	}
 	random := rand.New(rand.NewSource(seed))
-	for i := 0; i < count; i++ {
+	for range count {
 		if err := db.Update(func(tx *bolt.Tx) error { return writeSome(tx, random) }); err != nil {
 			return err
 		}

@@ -149,7 +149,7 @@ func compactions(ctx context.Context, client *clientv3.Client) {
 	now, err := client.Get(ctx, "x")
 	must(err)
 	revision := now.Header.Revision
-	for index := 0; index < 10; index++ {
+	for index := range 10 {
 		_, err := client.Put(ctx, "compacted", fmt.Sprint(index))
 		must(err)
 	}
@@ -188,7 +188,7 @@ func leases(ctx context.Context, client *clientv3.Client) {
 	must(err)
 	renewals, err := client.KeepAlive(ctx, lease.ID)
 	must(err)
-	for count := 0; count < 3; count++ {
+	for range 3 {
 		say("renewed for %d", (<-renewals).TTL)
 	}
 	left, err := client.TimeToLive(ctx, lease.ID, clientv3.WithAttachedKeys())
@@ -229,7 +229,7 @@ func watches(ctx context.Context, client *clientv3.Client) {
 	idle := <-channel
 	say("after a while: progress %v at %+d, events %d", idle.IsProgressNotify(), idle.Header.Revision-base.Header.Revision, len(idle.Events))
 	ops := []clientv3.Op{}
-	for index := 0; index < 8; index++ {
+	for index := range 8 {
 		ops = append(ops, clientv3.OpPut(fmt.Sprintf("watched/big%d", index), strings.Repeat("x", 150_000)))
 	}
 	_, err = client.Txn(ctx).Then(ops...).Commit()
@@ -342,7 +342,7 @@ func auth(ctx context.Context, endpoint string) {
 	watching, cancel := context.WithCancel(ctx)
 	defer cancel()
 	channel := al.Watch(watching, "a", clientv3.WithRange("b"))
-	for round := 0; round < 3; round++ {
+	for round := range 3 {
 		_, err = al.Put(ctx, "a1", fmt.Sprint(round))
 		say("al puts: %v", err)
 		_, err = al.Get(ctx, "c")

@@ -17,7 +17,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#define REAL(name) ((__typeof__(&name))dlsym(RTLD_NEXT, #name))
+#define REAL(name) ((typeof(&name))dlsym(RTLD_NEXT, #name))
 #define DESCRIPTORS_MAX 4096
 /* Widens the time in which a premature acknowledgement is recorded before the end of its sync. */
 #define SYNC_DELAY_MICROSECONDS 2000
@@ -33,11 +33,11 @@ __attribute__((constructor)) static void start(void) {
   root = getenv("TRACE_ROOT");
 }
 
-/* The path relative to the root, or NULL. */
+/* The path relative to the root, or nullptr. */
 static const char *below(const char *path) {
-  if (root == NULL || strncmp(path, root, strlen(root)) != 0) return NULL;
+  if (root == nullptr || strncmp(path, root, strlen(root)) != 0) return nullptr;
   path += strlen(root);
-  return *path == '\0' ? "/" : *path == '/' ? path : NULL;
+  return *path == '\0' ? "/" : *path == '/' ? path : nullptr;
 }
 
 static int is_tracked(int fd) { return fd >= 0 && fd < DESCRIPTORS_MAX && tracked[fd]; }
@@ -58,7 +58,7 @@ static void record(const void *bytes, size_t length, const char *format, ...) {
 #define RECORDED(is_relevant, call, ...)     \
   if (!(is_relevant)) return call;           \
   pthread_mutex_lock(&mutex);                \
-  __typeof__(call) result = call;            \
+  typeof(call) result = call;            \
   if (result >= 0) { __VA_ARGS__; }          \
   pthread_mutex_unlock(&mutex);              \
   return result
@@ -71,7 +71,7 @@ int open64(const char *path, int flags, ...) {
   RECORDED(below(path), REAL(open64)(path, flags, mode), {
     if (result >= DESCRIPTORS_MAX || flags & (O_TRUNC | O_APPEND | O_DSYNC)) abort();
     tracked[result] = 1;
-    record(NULL, 0, "open\t%d\t%s\n", result, below(path));
+    record(nullptr, 0, "open\t%d\t%s\n", result, below(path));
   });
 }
 
@@ -83,7 +83,7 @@ static int still_tracked(int fd) {
   ssize_t length = readlink(link, target, sizeof target - 1);
   if (length < 0) return 0;
   target[length] = '\0';
-  return below(target) != NULL;
+  return below(target) != nullptr;
 }
 
 ssize_t pwrite64(int fd, const void *bytes, size_t length, off64_t position) {
@@ -103,31 +103,31 @@ ssize_t pwritev64(int fd, const struct iovec *parts, int count, off64_t position
 }
 
 int ftruncate64(int fd, off64_t size) {
-  RECORDED(still_tracked(fd), REAL(ftruncate64)(fd, size), record(NULL, 0, "truncate\t%d\t%ld\n", fd, (long)size));
+  RECORDED(still_tracked(fd), REAL(ftruncate64)(fd, size), record(nullptr, 0, "truncate\t%d\t%ld\n", fd, (long)size));
 }
 
 int rename(const char *from, const char *to) {
-  RECORDED(below(from) && below(to), REAL(rename)(from, to), record(NULL, 0, "rename\t%s\t%s\n", below(from), below(to)));
+  RECORDED(below(from) && below(to), REAL(rename)(from, to), record(nullptr, 0, "rename\t%s\t%s\n", below(from), below(to)));
 }
 
 int mkdir(const char *path, mode_t mode) {
-  RECORDED(below(path), REAL(mkdir)(path, mode), record(NULL, 0, "mkdir\t%s\n", below(path)));
+  RECORDED(below(path), REAL(mkdir)(path, mode), record(nullptr, 0, "mkdir\t%s\n", below(path)));
 }
 
-int unlink(const char *path) { RECORDED(below(path), REAL(unlink)(path), record(NULL, 0, "remove\t%s\n", below(path))); }
+int unlink(const char *path) { RECORDED(below(path), REAL(unlink)(path), record(nullptr, 0, "remove\t%s\n", below(path))); }
 
 /* Newer versions of Node.js implement rmSync with std::filesystem, which calls this. */
-int remove(const char *path) { RECORDED(below(path), REAL(remove)(path), record(NULL, 0, "remove\t%s\n", below(path))); }
+int remove(const char *path) { RECORDED(below(path), REAL(remove)(path), record(nullptr, 0, "remove\t%s\n", below(path))); }
 
-int rmdir(const char *path) { RECORDED(below(path), REAL(rmdir)(path), record(NULL, 0, "remove\t%s\n", below(path))); }
+int rmdir(const char *path) { RECORDED(below(path), REAL(rmdir)(path), record(nullptr, 0, "remove\t%s\n", below(path))); }
 
 /* The images are built from the trace, so the real disk need not sync. */
 static int recorded_sync(int fd) {
   pthread_mutex_lock(&mutex);
-  record(NULL, 0, "sync\t%d\t%d\n", fd, gettid());
+  record(nullptr, 0, "sync\t%d\t%d\n", fd, gettid());
   pthread_mutex_unlock(&mutex);
   usleep(SYNC_DELAY_MICROSECONDS);
-  record(NULL, 0, "synced\t%d\n", gettid());
+  record(nullptr, 0, "synced\t%d\n", gettid());
   return 0;
 }
 

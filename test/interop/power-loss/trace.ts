@@ -25,7 +25,16 @@ export class Recorder {
   /** @param folder - for the library and the trace. @param root - an empty directory, without symbolic links in its path. */
   constructor(folder: string, root: string) {
     const library = join(folder, "recorder.so");
-    execFileSync("cc", ["-shared", "-fPIC", "-O1", "-o", library, join(import.meta.dirname, "recorder.c"), "-ldl"]);
+    execFileSync("cc", [
+      "-std=gnu23",
+      "-shared",
+      "-fPIC",
+      "-O1",
+      "-o",
+      library,
+      join(import.meta.dirname, "recorder.c"),
+      "-ldl",
+    ]);
     this.#path = join(folder, "trace");
     writeFileSync(this.#path, "");
     // Some Node.js releases submit file operations to io_uring, which bypasses the C library.
