@@ -33,7 +33,7 @@ jobs:
     runs-on: ubuntu-24.04
     # Debian provides etcd 3.5. The tests create namespaces and mounts.
     container:
-      image: golang:1-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init
     timeout-minutes: 55
     strategy:
@@ -48,6 +48,4 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/ci
         with:
-          # The oldest supported version. Most steps install Node.js 26 themselves.
-          node-version: "20"
           steps: ${{ matrix.parts }}
