@@ -2,7 +2,7 @@
  * Sends S3 requests with current credentials. The SDK caches files and credentials for the life of a client, so a
  * rotation takes a new client. All clients share their sockets.
  */
-import { exec } from "node:child_process";
+import { exec, type ExecOptions } from "node:child_process";
 import { S3Client } from "@aws-sdk/client-s3";
 import { fromIni } from "@aws-sdk/credential-provider-ini";
 import { externalDataInterceptor } from "@smithy/core/config";
@@ -51,8 +51,12 @@ const credentialsTimeoutMs = processTimeoutMs + 4 * idleTimeoutMs;
 const silent = { trace() {}, debug() {}, info() {}, warn() {}, error() {} };
 
 // The SDK would wait forever for a credential process that hangs.
-externalDataInterceptor.interceptToken("exec", (command: string, done: (error: unknown, output: object) => void) =>
-  exec(command, { timeout: processTimeoutMs, killSignal: "SIGKILL" }, (error, stdout) => done(error, { stdout })),
+externalDataInterceptor.interceptToken(
+  "exec",
+  (command: string, options: ExecOptions, done: (error: unknown, output: object) => void) =>
+    exec(command, { ...options, timeout: processTimeoutMs, killSignal: "SIGKILL" }, (error, stdout) =>
+      done(error, { stdout }),
+    ),
 );
 
 export class S3Connection {
