@@ -32,6 +32,7 @@ const host = [
   "backup/take-backup.ts",
   // Loads and uses the AWS SDK.
   "backup/store/aws-settings.ts",
+  "backup/store/credential-process.ts",
   "backup/store/open-store.ts",
   "backup/store/proxy-agents.ts",
   "backup/store/s3-connection.ts",

@@ -88,6 +88,8 @@ function cleanVariables(): void {
     const cleaned = /_(FILE|BUNDLE)$/.test(name) ? expandPath(unquote(value)) : unquote(value);
     if (cleaned !== value) process.env[name] = cleaned;
   }
+  // The SDK rejects a date that JavaScript cannot parse, although the keys may be valid.
+  if (Number.isNaN(Date.parse(variable("AWS_CREDENTIAL_EXPIRATION")))) delete process.env["AWS_CREDENTIAL_EXPIRATION"];
 }
 
 function homeDirectory(): string {

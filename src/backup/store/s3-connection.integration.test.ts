@@ -105,6 +105,40 @@ test("a rewritten file takes effect while the old key is valid, and a half-writt
   expect(mock.requests.map(({ signer }) => signer.split(" ")[0])).toEqual(["FIRST", "FIRST", "SECOND"]);
 });
 
+const expirations = ["00Z", "00.5+01:00", "00+00", "00+0000", "00UTC"]
+  .flatMap((end) => [`2100-01-01T00:00:${end}`, `21000101T0000${end}`])
+  .concat("4102444800", "never", "");
+
+test.each(expirations)("a credential process may give the expiration %j", async (expiration) => {
+  const home = isolateAws({});
+  await sources["a credential process"](home);
+  writeFileSync(join(home, "keys"), keysJson("KEY").replace(Expiration, expiration));
+  expect(await (await openBucket((await startMockS3()).endpoint)).children("")).toEqual([]);
+});
+
+test.each(expirations)("the variables from which a role is assumed may have the expiration %j", async (expiration) => {
+  const credentials = `<AccessKeyId>ROLE</AccessKeyId><SecretAccessKey>hunter2</SecretAccessKey><Expiration>${Expiration}</Expiration>`;
+  const result = `<AssumeRoleResult><Credentials>${credentials}</Credentials></AssumeRoleResult>`;
+  const roles = await startMockS3((response) => response.end(`<AssumeRoleResponse>${result}</AssumeRoleResponse>`));
+  const variables = {
+    AWS_PROFILE: "role",
+    AWS_CREDENTIAL_EXPIRATION: expiration,
+    AWS_ENDPOINT_URL_STS: roles.endpoint,
+  };
+  const profile = "[profile role]\nrole_arn = arn:aws:iam::1:role/backup\ncredential_source = Environment";
+  writeFileSync(join(isolateAws({ ...staticKeys, ...variables }), "config"), profile);
+  const mock = await startMockS3();
+  await (await openBucket(mock.endpoint)).children("");
+  expect(mock.requests.map(({ signer }) => signer.split(" ")[0])).toEqual(["ROLE"]);
+});
+
+test("a credential process's expired keys are not used", async () => {
+  const home = isolateAws({});
+  await sources["a credential process"](home);
+  writeFileSync(join(home, "keys"), keysJson("KEY").replace("2100", "2000"));
+  await expect((await openBucket((await startMockS3()).endpoint)).children("")).rejects.toThrow("credential_process");
+});
+
 test("a failing credential process is transient, and its output stays secret", async () => {
   writeFileSync(join(isolateAws({}), "config"), "[default]\ncredential_process = echo hunter2 >&2 && false");
   const error = await (

@@ -2,7 +2,6 @@
  * Sends S3 requests with current credentials. The SDK caches files and credentials for the life of a client, so a
  * rotation takes a new client. All clients share their sockets.
  */
-import { exec, type ExecOptions } from "node:child_process";
 import { S3Client } from "@aws-sdk/client-s3";
 import { fromIni } from "@aws-sdk/credential-provider-ini";
 import { externalDataInterceptor } from "@smithy/core/config";
@@ -13,6 +12,7 @@ import {
   type CredentialSource,
   loadAwsSettings,
 } from "./aws-settings.ts";
+import { processTimeoutMs, runCredentialProcess } from "./credential-process.ts";
 import type { S3Location } from "./location.ts";
 import type { Agents } from "./proxy-agents.ts";
 import { ClassifiedError, describeFailure, isRejectedCredential, redirectedRegion } from "./s3-errors.ts";
@@ -42,22 +42,13 @@ const idleTimeoutMs = 20_000;
 const rereadMs = 5_000;
 /** Limits how often rejected requests run a credential process or call STS. */
 const renewalPauseMs = 1_000;
-/** Long enough for a program that asks its user to log in. */
-const processTimeoutMs = 120_000;
 /** Longer than the SDK's attempts at a container or instance metadata endpoint. */
 const metadataTimeoutMs = 15_000;
 /** A profile may run a credential process and then call STS. */
 const credentialsTimeoutMs = processTimeoutMs + 4 * idleTimeoutMs;
 const silent = { trace() {}, debug() {}, info() {}, warn() {}, error() {} };
 
-// The SDK would wait forever for a credential process that hangs.
-externalDataInterceptor.interceptToken(
-  "exec",
-  (command: string, options: ExecOptions, done: (error: unknown, output: object) => void) =>
-    exec(command, { ...options, timeout: processTimeoutMs, killSignal: "SIGKILL" }, (error, stdout) =>
-      done(error, { stdout }),
-    ),
-);
+externalDataInterceptor.interceptToken("exec", runCredentialProcess);
 
 export class S3Connection {
   readonly options: S3ConnectionOptions;
