@@ -36,7 +36,21 @@ export class CertificateAuthority {
     this.cert = this.#path("ca.crt");
     openssl(["ecparam", "-name", "prime256v1", "-genkey", "-noout", "-out", this.#path("ca.key")]);
     const subject = ["-subj", `/CN=${name}`];
-    openssl(["req", "-x509", "-new", "-key", this.#path("ca.key"), ...subject, "-days", "365", "-out", this.cert]);
+    // Python 3.13 and later reject a CA without a key usage.
+    const usage = ["-addext", "keyUsage=critical,keyCertSign,cRLSign"];
+    openssl([
+      "req",
+      "-x509",
+      "-new",
+      "-key",
+      this.#path("ca.key"),
+      ...subject,
+      ...usage,
+      "-days",
+      "365",
+      "-out",
+      this.cert,
+    ]);
     writeFileSync(this.#path("index.txt"), "");
     writeFileSync(this.#path("index.txt.attr"), "unique_subject = no\n");
     writeFileSync(this.#path("serial"), "1000\n");

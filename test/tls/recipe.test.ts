@@ -38,6 +38,12 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * default
     removeFolder(folder);
   });
 
+  test("the certificates pass strict verification, which Python uses from 3.13", () => {
+    const args = ["verify", "-x509_strict", "-CAfile", "ca.crt", "server.crt", "peer.crt", "client.crt"];
+    const verified = runSync("openssl", args, { cwd });
+    expect(verified.code, verified.stderr).toBe(0);
+  });
+
   test.each([
     ["the guide's example", "server.crt", "server.key", "ca.crt"],
     ["the operator", "client.crt", "client.key", "ca.crt"],
