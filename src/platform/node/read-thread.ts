@@ -7,6 +7,7 @@
  * source is a string for the reason given in sync-thread.ts.
  */
 import { Worker } from "node:worker_threads";
+import { ioThreadLimits } from "./thread-limits.ts";
 
 export const batchReadsMax = 512;
 export const batchBytesMax = 1 << 20;
@@ -74,8 +75,7 @@ class ReadThread {
     this.#words = new Int32Array(memory, 0, 4);
     this.#table = new Float64Array(memory, tableOffset, batchReadsMax * 3);
     this.#bytes = new Uint8Array(memory, bytesOffset);
-    const resourceLimits = { maxYoungGenerationSizeMb: 1, maxOldGenerationSizeMb: 16, stackSizeMb: 1 };
-    this.#worker = new Worker(program, { eval: true, workerData: memory, resourceLimits, execArgv: [] })
+    this.#worker = new Worker(program, { eval: true, workerData: memory, resourceLimits: ioThreadLimits, execArgv: [] })
       .on("message", () => this.#enter("idle"))
       // The pool takes over.
       .on("error", () => undefined)

@@ -18,6 +18,7 @@
 import { Worker } from "node:worker_threads";
 import type { DurableWrite, WriteTimes } from "../disk.ts";
 import type { Logger } from "../logger.ts";
+import { ioThreadLimits } from "./thread-limits.ts";
 
 const STARTS_AFTER_WRITES = 64;
 /** Maximum size of a write, and of the zeros after it. */
@@ -141,8 +142,12 @@ class SyncThread {
     this.#words = new Int32Array(memory, 0, 4);
     this.#numbers = new Float64Array(memory, NUMBERS_OFFSET, 2);
     this.#bytes = new Uint8Array(memory, BYTES_OFFSET);
-    const resourceLimits = { maxYoungGenerationSizeMb: 1, maxOldGenerationSizeMb: 16, stackSizeMb: 1 };
-    const worker = new Worker(program, { eval: true, workerData: { memory }, resourceLimits, execArgv: [] });
+    const worker = new Worker(program, {
+      eval: true,
+      workerData: { memory },
+      resourceLimits: ioThreadLimits,
+      execArgv: [],
+    });
     worker.on("message", (failure: SystemFailure | undefined) => this.#onResponse(failure));
     worker.unref();
     worker.on("error", (error) => this.#onExit(error));
