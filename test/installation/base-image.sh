@@ -9,6 +9,8 @@ ln -s usr/bin "$image/bin"
 for name in sh env cp install ln mkdir mktemp rm tail tar gzip groupadd useradd flock sleep; do cp "$(type -P $name)" "$image/usr/bin"; done
 cp "$node/bin/node" "$image/usr/local/bin"
 ldd "$image"/usr/bin/* "$node/bin/node" | grep -oP '\s\K/\S+' | sort -u | xargs cp --dereference --parents --target-directory "$image"
+# It locates the libraries that are outside the default folders.
+cp /etc/ld.so.cache "$image/etc"
 cp -rL "$(dirname "$(realpath "$(type -P npm)")")/../." "$image/usr/local/lib/node_modules/npm"
 for name in npm npx; do ln -s "../lib/node_modules/npm/bin/$name-cli.js" "$image/usr/local/bin/$name"; done
 cp /etc/ssl/certs/ca-certificates.crt "$image/etc"
