@@ -40,7 +40,7 @@ describe("the Install section", () => {
     }
     // The installations must not depend on the clone's build.
     shell.run("rm -rf dist node_modules");
-    shell.run("npm install jest jest-environment-jsdom mocha vitest etcd3 typescript@5 @types/node@20", project);
+    shell.run("npm install jest jest-environment-jsdom mocha vitest etcd3 typescript@5 @types/node@26", project);
   });
 
   afterAll(() => shell[Symbol.asyncDispose]());
