@@ -133,7 +133,9 @@ function buildModules(kind, target, work) {
     join(work, "tools.go"),
     `//go:build tools\n\npackage peers\n\nimport (\n\t_ "${module("etcdctl")}"\n\t_ "${module("etcdutl")}"\n)\n`,
   );
-  const options = { cwd: work, env: { ...process.env, CGO_ENABLED: "0", GOFLAGS: "-mod=mod" } };
+  // With Go 1.27, the x/net of 3.8.0-alpha.0 lacks a constant that gRPC needs, unless this tag is set.
+  const flags = kind === "3.8" ? "-mod=mod -tags=http2legacy" : "-mod=mod";
+  const options = { cwd: work, env: { ...process.env, CGO_ENABLED: "0", GOFLAGS: flags } };
   capture("go", ["mod", "tidy"], options);
   for (const name of Object.keys(packages)) {
     const output = join(target, `${name}${kind.replace(".", "")}`);
