@@ -28,7 +28,8 @@ describe.skipIf(!hasGo)(title, { timeout: 5 * defaultTimeoutMs }, () => {
   beforeAll(() => {
     folder = temporaryFolder();
     program = join(folder, "verdicts");
-    buildGo("go-client/verdicts", program);
+    // The toolchain of etcd 3.6.18 and 3.7.5. Go 1.27 parses names and IPv4-mapped addresses differently.
+    buildGo("go-client/verdicts", program, { GOTOOLCHAIN: "go1.26.12" });
     const listener = makeCertificate({ extensions: [alternativeNames("DNS:localhost")] });
     writeFileSync(join(folder, "server.crt"), listener.pem);
     writeFileSync(join(folder, "server.key"), listener.key.export({ type: "pkcs8", format: "pem" }));

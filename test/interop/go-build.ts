@@ -11,10 +11,10 @@ export const buildMs = 600_000;
  * `source` is a subdirectory of this one. The flags match those of `scripts/fetch-peers.mjs`, so that its build cache
  * is reused.
  */
-export function buildGo(source: string, output: string): void {
+export function buildGo(source: string, output: string, env: NodeJS.ProcessEnv = {}): void {
   execFileSync("go", ["build", "-trimpath", "-buildvcs=false", "-o", output, "."], {
     cwd: join(import.meta.dirname, source),
-    env: { ...process.env, CGO_ENABLED: "0" },
+    env: { ...process.env, CGO_ENABLED: "0", ...env },
     timeout: buildMs,
   });
 }

@@ -1,6 +1,7 @@
 module quorate.test/go-client
 
-go 1.27.0
+// verdicts/ is built with the toolchain of etcd's releases.
+go 1.26.0
 
 require (
 	go.etcd.io/etcd/api/v3 v3.6.18
