@@ -196,6 +196,12 @@ describe.runIf(process.platform === "linux" && spawnSync("git", ["--version"]).s
     expect(["results/waits.result", "ran"].filter((name) => existsSync(join(folder, name)))).toEqual([]);
   });
 
+  test("signals no process of a finished step, because its ID may have been reused", async () => {
+    write(".ci/steps", `${steps}xargs() { cat >>signaled; }\nstep other runs 1m '/bin/true' 3`);
+    expect((await start("runs").ended).last).toBe("3 passed, 0 failed");
+    expect(read("signaled")).toBe("");
+  });
+
   test("runs nothing after an unknown name or a failed build", async () => {
     for (const name of ["split.4", "", "*"]) expect((await start("split", name).ended).code).toBe(2);
     writeFileSync(join(folder, "broken"), "");
