@@ -244,9 +244,12 @@ export const mutations = {
   "snapshot-without-fsync": {
     description: "a database received from the leader is installed without an fsync",
     hints: {
-      faults: ["isolate", "powerFailure", "failpoint"],
+      members: 3,
+      faults: ["isolate", "failpoint"],
       flags: ["--snapshot-count=20", "--snapshot-catchup-entries=5"],
-      failpoints: ["applyAfterOpenSnapshot", "raftAfterApplySnap", "raftAfterWALRelease", "raftAfterSaveSnap"],
+      // The power must fail before the database's next commit fsyncs the file, and a member rarely installs two snapshots in a row.
+      failpoints: ["applyAfterOpenSnapshot", "raftAfterApplySnap", "raftAfterWALRelease"],
+      failpointPassesMax: 0,
     },
     install: () =>
       onFiles(/\/tmp\d+$/, (file) => {

@@ -15,6 +15,8 @@ export interface FaultOptions {
   readonly faults?: readonly ClusterFaultKind[] | undefined;
   /** Only these failpoints, each of which crashes the process. */
   readonly failpoints?: readonly FailpointName[] | undefined;
+  /** How often a failpoint may be passed before it acts; 7 by default. */
+  readonly failpointPassesMax?: number | undefined;
   /** The mean time between faults, and their maximum duration. */
   readonly pace?: { readonly meanMs: number; readonly longestMs: number } | undefined;
 }
@@ -251,7 +253,7 @@ function drawFault(random: SeededRandom, kind: ClusterFaultKind, { atMs, members
     case "compact":
       return { kind, atMs, target, failsAt: random.below(2) * (1 + random.below(40)), forMs };
     case "failpoint": {
-      const skip = random.below(8);
+      const skip = random.below((options.failpointPassesMax ?? 7) + 1);
       const before = skip === 0 ? "" : `${skip}*off->`;
       if (options.failpoints === undefined && random.float() < 0.25)
         return {
