@@ -1,4 +1,5 @@
 /** A gRPC client on node:http2, which shares no limit with the server. It never retries, and reads only on demand. */
+import { once } from "node:events";
 import {
   type ClientHttp2Session,
   type ClientHttp2Stream,
@@ -7,8 +8,12 @@ import {
   type IncomingHttpHeaders,
 } from "node:http2";
 import type { Socket } from "node:net";
+import { setImmediate as nextIteration } from "node:timers/promises";
 import { type Method, methods } from "../../../src/client/methods.ts";
 import { message } from "../../support/raw-http2.ts";
+
+/** From version 1.71, nghttp2 ends a session that has more than 5,000 unsent frames other than DATA. */
+const queuedHeadersMax = 1_000;
 
 export class PlainClient {
   readonly session: ClientHttp2Session;
@@ -34,12 +39,22 @@ export class PlainClient {
     return new PlainCall(this, method, this.session.request({ ...headers, ...metadata }));
   }
 
+  /** For thousands of concurrent calls. No request is sent yet, so the server cannot finish one before the last is open. */
+  async openMany<Request, Response>(
+    method: Method<Request, Response>,
+    count: number,
+  ): Promise<PlainCall<Request, Response>[]> {
+    if (this.session.connecting) await once(this.session, "connect");
+    const calls = [];
+    while (calls.length < count) {
+      if ((this.session.state.outboundQueueSize ?? 0) < queuedHeadersMax) calls.push(this.open(method));
+      else await nextIteration();
+    }
+    return calls;
+  }
+
   async call<Request, Response>(method: Method<Request, Response>, fields: object, metadata = {}): Promise<Response> {
-    const call = this.open(method, metadata).send([fields]);
-    call.stream.end();
-    const response = await call.next();
-    await call.responses.next();
-    return response;
+    return this.open(method, metadata).finish(fields);
   }
 
   /** @returns the revision. */
@@ -70,6 +85,14 @@ class PlainCall<Request, Response> {
       Buffer.concat(requests.map((fields) => message(request.encode(request.fromPartial(fields as never)).finish()))),
     );
     return this;
+  }
+
+  /** Sends the only request, and waits for its response and the status. */
+  async finish(fields: object): Promise<Response> {
+    this.send([fields]).stream.end();
+    const response = await this.next();
+    await this.responses.next();
+    return response;
   }
 
   async next(): Promise<Response> {

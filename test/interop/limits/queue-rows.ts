@@ -73,7 +73,8 @@ async function writeNearQuota(target: Target, count: number): Promise<void> {
     if (target.isQuorate)
       expect(Number(pending.split(" ")[1]), "writes that were not deferred").toBeLessThan(count / 2);
   };
-  const writes = concurrently(count, () => client.call(methods.txn, create));
+  const calls = await client.openMany(methods.txn, count);
+  const writes = concurrently(count, (index) => calls[index].finish(create));
   target.leader.signal("SIGSTOP");
   await concurrently(2, (index) => (index === 0 ? writes : resume()));
 }

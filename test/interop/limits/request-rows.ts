@@ -134,9 +134,8 @@ export const requestRows: readonly Row[] = [
     async run(target, count) {
       const client = target.client();
       await client.call(methods.userAdd, { name: "user", password: "first" });
-      await concurrently(count, (index) =>
-        client.call(methods.userChangePassword, { name: "user", password: `${index}` }),
-      );
+      const calls = await client.openMany(methods.userChangePassword, count);
+      await concurrently(count, (index) => calls[index].finish({ name: "user", password: `${index}` }));
     },
   },
   {
@@ -193,8 +192,8 @@ export const requestRows: readonly Row[] = [
     factors: [1.1, 3],
     upstreamError: overloaded,
     async run(target, count) {
-      const client = target.client();
-      await concurrently(count, () => client.put("k", 6000));
+      const calls = await target.client().openMany(methods.put, count);
+      await concurrently(count, (index) => calls[index].finish({ key, value: Buffer.alloc(6000) }));
     },
   },
   {
