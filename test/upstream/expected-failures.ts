@@ -76,10 +76,10 @@ export const expectedFailures: readonly ExpectedFailure[] = [
     mayPass: true,
   },
   {
-    tests: ["TestGrpcproxyAndCommonName", "TestGrpcproxyAndListenCipherSuite"],
+    tests: ["TestGrpcproxyAndCommonName", "TestGrpcproxyAndListenCipherSuite", "TestGrpcProxyAutoSync"],
     reason:
       "Passes, but does not wait for the proxy's exit, so the check for leaked goroutines fails if the proxy is slow to end.",
-    evidence: /--- PASS: TestGrpcproxyAnd\w+ [^]*Unexpected goroutines running[^]*\(\*ExpectProcess\)/,
+    evidence: /--- PASS: TestGrpc[Pp]roxy\w+ [^]*Unexpected goroutines running[^]*\(\*ExpectProcess\)/,
     mayPass: true,
   },
   {
