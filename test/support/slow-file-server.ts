@@ -1,5 +1,5 @@
 /**
- * A process that mounts a FUSE file system of one file over the file named by its argument, and delays reads and fsyncs or limits the
+ * A process that mounts a FUSE file system of one file over the file named by its argument, and delays reads or limits the
  * bandwidth on request. Unlike a delayed system call, this also slows page faults and writeback.
  *
  * The structures are those of `linux/fuse.h`, protocol 7.31.
@@ -23,11 +23,10 @@ const flags = { asyncRead: 1, bigWrites: 1 << 5, keepCache: 2, setsSize: 1 << 3 
 const path = process.argv[1];
 const file = openSync(path, "r+");
 const device = openSync("/dev/fuse", "r+");
-const settings = { readMs: 0, nextReadMs: 0, dropsCache: false, bytesPerSecond: 0, syncsMs: [0] };
+const settings = { readMs: 0, nextReadMs: 0, dropsCache: false, bytesPerSecond: 0 };
 const neverNotified = new Int32Array(new SharedArrayBuffer(4));
 /** How much longer than necessary the last transfer waited. */
 let oversleptMs = 0;
-let syncs = 0;
 
 /** Little-endian 32-bit words. */
 function words(count: number, values: Readonly<Record<number, number>>): Buffer {
@@ -86,8 +85,6 @@ async function serve(opcode: number, body: Buffer): Promise<Buffer | undefined> 
       transfer(body.readUInt32LE(16));
       return words(2, { 0: writeSync(file, body, 40, body.readUInt32LE(16), position()) });
     case opcodes.fsync:
-      Atomics.wait(neverNotified, 0, 0, settings.syncsMs[syncs++ % settings.syncsMs.length]);
-      return Buffer.alloc(0);
     case opcodes.flush:
     case opcodes.release:
       return Buffer.alloc(0);

@@ -1,4 +1,4 @@
-/** A file whose reads and fsyncs can be delayed and whose bandwidth can be limited; see `slow-file-server.ts`. */
+/** A file whose reads can be delayed and whose bandwidth can be limited; see `slow-file-server.ts`. */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { on } from "node:events";
 import { existsSync } from "node:fs";
@@ -14,8 +14,6 @@ export interface SlowFileSettings {
   readonly dropsCache?: boolean;
   /** The bandwidth that reads and writes share; 0 for no limit. */
   readonly bytesPerSecond?: number;
-  /** The durations of successive fsyncs, repeated cyclically. */
-  readonly syncsMs?: readonly number[];
 }
 
 /** Why a file cannot be slowed on this machine; undefined if it can. */

@@ -1,6 +1,6 @@
 /**
  * ext4 on a block device whose bandwidth can be limited: a loop device over a {@link SlowFile}. The limit applies below the page cache,
- * so it covers the journal and writeback too. By default, a flush takes no time. Needs root, /dev/fuse, loop devices and `mkfs.ext4`.
+ * so it covers the journal and writeback too. A flush takes no time. Needs root, /dev/fuse, loop devices and `mkfs.ext4`.
  */
 import { execFileSync } from "node:child_process";
 import { mkdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
@@ -43,11 +43,6 @@ export class ThrottledDisk {
   /** @param bytesPerSecond - 0 for no limit. */
   limit(bytesPerSecond: number): Promise<void> {
     return this.#image.set({ bytesPerSecond });
-  }
-
-  /** @param durationsMs - of successive flushes, repeated cyclically. */
-  delayFlushes(durationsMs: readonly number[]): Promise<void> {
-    return this.#image.set({ syncsMs: durationsMs });
   }
 
   /** The bytes written to the device so far, as the kernel counts them. */

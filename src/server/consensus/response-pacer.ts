@@ -6,7 +6,7 @@
  * credit, which is earned by time and by the bytes that reach the WAL. A response without credit is sent at the first of:
  *
  *     its entry is in the WAL ── as without the flag, so it is never later
- *     its delay has elapsed ──── the disk hangs, writes the backlog of a hang, or has fsyncs that vary
+ *     its delay has elapsed ──── the disk hangs, or writes the backlog of a hang
  *     the request timeout
  *
  * Applying is not delayed, so reads, watches and small writes do not wait for a large write. See docs/decisions/0021-apply-ahead.md.
@@ -31,7 +31,7 @@ const SLOW_WRITE_BYTES = 64 << 10;
  * journal commit, after two for that of the database's fsync.
  */
 const EXCESS = { latencies: 3.5, msMin: 500, msMax: 7_000 };
-/** How long a slow write has an effect. The rate returns to its maximum with the first fast write after that. */
+/** The rate returns to its maximum with the first fast write this long after the last slow one. */
 const RECOVERY_MS = 30_000;
 /** Added to each delay. Otherwise a writer that has used up the credit would continue at the full rate on a disk that is not yet measured. */
 const DELAY_MS_MIN = 2_000;
@@ -49,7 +49,6 @@ export interface ResponsePacerParts {
 interface Waiter {
   readonly index: number;
   readonly sinceMs: number;
-  readonly delayMsMax: number;
   readonly bytes: number;
   /** The bytes of this response and of those that were waiting before it. Infinity if it must not precede the WAL. */
   readonly queuedBytes: number;
@@ -69,8 +68,6 @@ export class ResponsePacer {
   #writeStartedMs = 0;
   #latencyMs = 0;
   #slowWriteEndedMs = -Infinity;
-  /** When the last write ended that exceeded the latency by the largest {@link EXCESS}. */
-  #backlogWriteEndedMs = -Infinity;
 
   constructor(parts: ResponsePacerParts) {
     this.#parts = parts;
@@ -83,8 +80,7 @@ export class ResponsePacer {
     if (this.#parts.ahead.isDurable(index)) return undefined;
     const bytes = requestBytes + RECORD_OVERHEAD_BYTES;
     // A write leaves credit for smaller ones.
-    if (2 * bytes > this.#creditBytes)
-      return this.#wait({ index, bytes, queuedBytes: this.#waitingBytes + bytes, delayMsMax: this.#delayMsMax(bytes) });
+    if (2 * bytes > this.#creditBytes) return this.#wait(index, bytes, this.#waitingBytes + bytes);
     this.#creditBytes = Math.max(bytes, this.#creditBytes - spread * bytes);
     return undefined;
   }
@@ -92,11 +88,9 @@ export class ResponsePacer {
   /** Call while an entry is applied. @returns a promise that resolves when it is in the WAL, unless it is. @throws {EtcdError} `timeout`. */
   whenDurable(index: number): Promise<void> | undefined {
     if (this.#parts.ahead.isDurable(index)) return undefined;
-    return this.#wait({ index, bytes: 0, queuedBytes: Infinity, delayMsMax: this.#parts.timeoutMs }).then(
-      (isDurable) => {
-        if (!isDurable) throw new EtcdError("timeout");
-      },
-    );
+    return this.#wait(index, 0, Infinity).then((isDurable) => {
+      if (!isDurable) throw new EtcdError("timeout");
+    });
   }
 
   /** Call at the start of each cycle of the Raft loop, after it has noted the completed WAL writes. */
@@ -114,10 +108,10 @@ export class ResponsePacer {
   }
 
   tick(nowMs: number): void {
+    const { timeoutMs } = this.#parts;
     if (this.#waiters.length === 0) return;
     this.#release(
-      ({ sinceMs, delayMsMax, queuedBytes }) =>
-        nowMs - sinceMs >= Math.min(delayMsMax, DELAY_MS_MIN + queuedBytes / this.#rate),
+      ({ sinceMs, queuedBytes }) => nowMs - sinceMs >= Math.min(timeoutMs, DELAY_MS_MIN + queuedBytes / this.#rate),
     );
   }
 
@@ -128,36 +122,18 @@ export class ResponsePacer {
 
   #measure(bytes: number, tookMs: number): void {
     const rate = clamp((RATE_SHARE * bytes) / tookMs, RATE_MIN, RATE_MAX);
-    const wasSlow = this.#isRecent(this.#slowWriteEndedMs);
-    // On a slow disk, even a small write can wait for seconds after a database commit.
-    if (bytes < SLOW_WRITE_BYTES * Math.max(1, tookMs / 1000))
-      this.#latencyMs = wasSlow ? Math.min(this.#latencyMs, tookMs) : tookMs;
-    const excessMs = tookMs - this.#latencyMs;
-    if (excessMs >= EXCESS.msMax) this.#backlogWriteEndedMs = this.#nowMs;
-    if (excessMs >= clamp(EXCESS.latencies * this.#latencyMs, EXCESS.msMin, EXCESS.msMax)) {
+    if (bytes < SLOW_WRITE_BYTES * Math.max(1, tookMs / 1000)) this.#latencyMs = tookMs;
+    if (tookMs - this.#latencyMs >= clamp(EXCESS.latencies * this.#latencyMs, EXCESS.msMin, EXCESS.msMax)) {
       this.#rate = rate;
       this.#slowWriteEndedMs = this.#nowMs;
     } else {
-      this.#rate = wasSlow ? Math.max(this.#rate, rate) : RATE_MAX;
+      this.#rate = this.#nowMs - this.#slowWriteEndedMs >= RECOVERY_MS ? RATE_MAX : Math.max(this.#rate, rate);
     }
   }
 
-  #isRecent(endedMs: number): boolean {
-    return this.#nowMs - endedMs < RECOVERY_MS;
-  }
-
-  /**
-   * The longest delay of a response without credit. A lowered rate may come from fsyncs that vary, so it first limits each client to
-   * {@link RATE_MIN} only. If the clients together still outrun the disk, its writes grow longer than any fsync.
-   */
-  #delayMsMax(bytes: number): number {
-    const isUncertain = this.#rate < RATE_MAX && !this.#isRecent(this.#backlogWriteEndedMs);
-    return Math.min(this.#parts.timeoutMs, isUncertain ? bytes / RATE_MIN : Infinity);
-  }
-
-  #wait(waiter: Omit<Waiter, "sinceMs" | "resolve">): Promise<boolean> {
-    this.#waitingBytes += waiter.bytes;
-    return new Promise((resolve) => this.#waiters.push({ ...waiter, sinceMs: this.#nowMs, resolve }));
+  #wait(index: number, bytes: number, queuedBytes: number): Promise<boolean> {
+    this.#waitingBytes += bytes;
+    return new Promise((resolve) => this.#waiters.push({ index, sinceMs: this.#nowMs, bytes, queuedBytes, resolve }));
   }
 
   /** Releases the waiters whose entry is durable, and those that are due. */
