@@ -31,6 +31,10 @@ const cases: Record<string, [SlowDiskPlan, number]> = {
     { ...base, phases: [slow(500, 40_000)], writers: steady, crashAtMs: 30_000 },
     4_000,
   ],
+  "many small writes above the disk's speed": [
+    { ...base, phases: [slow(500, 30_000)], writers: { ...steady, count: 20, valueBytes: 2_500 }, crashAtMs: 20_000 },
+    4_000,
+  ],
   "a hang followed by a slow disk": [{ ...base, phases: [hang(10_000), slow(500, 40_000)], writers: steady }, 5_000],
   "a writer with every endpoint": [{ ...base, syncMs: 100, phases: [slow(2_500)], writers: bulk(1e4, "all") }, 1_600],
 };
