@@ -21,6 +21,12 @@ class PacedMember {
     return this.#pacer.delay(++this.#index, bytes);
   }
 
+  /** An entry that a peer has proposed. */
+  append(bytes: number): void {
+    this.#backlog.unsavedBytes += bytes;
+    this.#index++;
+  }
+
   /** @returns the bytes that are acknowledged early, up to the first write that is delayed. */
   burst(bytes = 1_000): number {
     let total = 0;
@@ -93,6 +99,26 @@ test.each(Array.from({ length: 50 }, (_, seed) => seed))("slow flushes delay no 
   for (let write = 0; write < 5; write++) member.writeDuringFsync(10 + random.below(200), bytesPerMs);
   const durations = Array.from({ length: 20 }, () => (1 + random.below(4)) * flushMs);
   expect(durations.filter((ms) => member.writeDuringFsync(ms, bytesPerMs) > 0)).toEqual([]);
+});
+
+/** @returns the burst that remains after a hang of 10 s, in which each write follows `peerWrites` entries of the peers. */
+function burstAmongPeers(bytes: number, peerWrites: number, peerBytes: number, totalBytesPerMs: number): number {
+  const member = new PacedMember();
+  const intervalMs = (bytes + peerWrites * peerBytes) / totalBytesPerMs;
+  for (let ms = 0; ms < 10_000; ms += intervalMs) {
+    for (let write = 0; write < peerWrites; write++) member.append(peerBytes);
+    void member.write(bytes);
+    member.pass(intervalMs);
+  }
+  return member.burst();
+}
+
+test.each(Array.from({ length: 50 }, (_, seed) => seed))("the peers' writes count by their size, seed %d", (seed) => {
+  const random = new SeededRandom(seed);
+  const [bytes, peerWrites] = [2_000 + random.below(40_000), 1 + random.below(4)];
+  const peerBytes = 1 + random.below(bytes >> random.below(8));
+  expect(burstAmongPeers(bytes, peerWrites, peerBytes, 1_900)).toBeGreaterThan(450_000);
+  expect(burstAmongPeers(bytes, peerWrites, peerBytes, 2_100)).toBeLessThan(250_000);
 });
 
 test("a delay grows with the bytes that wait, and ends at the request timeout", async () => {

@@ -65,6 +65,8 @@ export class ResponsePacer {
   #lastIndex = 0;
   #nowMs = 0;
   #savedBytes = 0;
+  /** The position in the backlog's count of bytes up to which early responses have paid for the entries. */
+  #paidBytes = 0;
   #writeStartedMs = 0;
   #latencyMs = 0;
   #slowWriteEndedMs = -Infinity;
@@ -81,7 +83,11 @@ export class ResponsePacer {
     const bytes = requestBytes + RECORD_OVERHEAD_BYTES;
     // A write leaves credit for smaller ones.
     if (2 * bytes > this.#creditBytes) return this.#wait(index, bytes, this.#waitingBytes + bytes);
-    this.#creditBytes = Math.max(bytes, this.#creditBytes - spread * bytes);
+    const { savedBytes, unsavedBytes } = this.#parts.backlog;
+    const paidBytes = Math.max(this.#paidBytes, savedBytes);
+    const costBytes = clamp(savedBytes + unsavedBytes - paidBytes, bytes, spread * bytes);
+    this.#paidBytes = paidBytes + costBytes;
+    this.#creditBytes = Math.max(bytes, this.#creditBytes - costBytes);
     return undefined;
   }
 
