@@ -13,6 +13,7 @@ import { RaftDecodeError } from "../../wire/raft/reader.ts";
 import type { Entry } from "../../wire/raft/types.ts";
 import { FRAME_SIZE, parseRecord, readFrame, RecordType, type RecordView } from "./record.ts";
 import { parseSegmentName, type SegmentName } from "./segment.ts";
+import type { WalPosition } from "./wal-positions.ts";
 import { decodeWalSnapshot } from "./wal-snapshot.ts";
 
 const positionsMax = 256;
@@ -31,18 +32,9 @@ export interface RecordMark {
   readonly start: Uint8Array;
 }
 
-/** A place between two records. */
-interface Position {
-  readonly segment: SegmentName;
-  readonly offset: number;
-  readonly crc: number;
-  /** The last index of the log that the earlier records describe. */
-  readonly lastIndex: number;
-}
-
 /**
  * Allows one read at a time. A read at a higher index continues where the previous read ended. One at a lower index begins at a
- * recent position if it can, and otherwise at the start of a segment.
+ * recent position if it can, and otherwise at a position of the writer or at the start of a segment.
  */
 export class CommittedReader {
   /** The last record that was read. */
@@ -50,6 +42,7 @@ export class CommittedReader {
   readonly #disk: Disk;
   readonly #directory: string;
   readonly #chunkBytes: number;
+  readonly #written: readonly WalPosition[];
   readonly #record: RecordView = { type: 0, crc: 0, dataStart: 0, dataEnd: 0 };
   #segment: SegmentName | undefined;
   #offset = 0;
@@ -59,15 +52,19 @@ export class CommittedReader {
   #lastIndex = 0;
   #snapshotIndex = 0;
   /** Where the latest chunks began, oldest first. */
-  #positions: Position[] = [];
+  #positions: WalPosition[] = [];
   /** Entries before this index are skipped. */
   #from = 0;
   #pending: Entry[] = [];
   #committed: Entry[] = [];
   #committedBytes = 0;
 
-  /** @param chunkBytes - read and parsed in one event loop iteration. A longer record is read whole. */
-  constructor(disk: Disk, directory: string, chunkBytes = 256 << 10) {
+  /**
+   * @param chunkBytes - read and parsed in one event loop iteration. A longer record is read whole.
+   * @param written - positions that the writer has passed, oldest first.
+   */
+  constructor(disk: Disk, directory: string, chunkBytes = 256 << 10, written: readonly WalPosition[] = []) {
+    this.#written = written;
     this.#chunkBytes = chunkBytes;
     this.#disk = disk;
     this.#directory = directory;
@@ -157,11 +154,11 @@ export class CommittedReader {
 
   /** @param start - the last segment that begins before the entry `from`. */
   #seek(from: number, start: SegmentName): void {
-    const at = this.#positions.findLastIndex(
-      ({ segment, lastIndex }) => segment.sequence === start.sequence && lastIndex < from,
-    );
-    const earlier = this.#positions.slice(0, at + 1);
-    const position = earlier.pop() ?? { segment: start, offset: 0, crc: 0, lastIndex: start.firstIndex - 1 };
+    const precedes = ({ segment, lastIndex }: WalPosition): boolean =>
+      segment.sequence === start.sequence && lastIndex < from;
+    const earlier = this.#positions.slice(0, this.#positions.findLastIndex(precedes) + 1);
+    const segmentStart = { segment: start, offset: 0, crc: 0, lastIndex: start.firstIndex - 1 };
+    const position = earlier.pop() ?? this.#written.findLast(precedes) ?? segmentStart;
     this.reset();
     this.#positions = earlier;
     ({ segment: this.#segment, offset: this.#offset, crc: this.#crc, lastIndex: this.#lastIndex } = position);

@@ -39,6 +39,7 @@ import { repairTornTail } from "./repair.ts";
 import { SEGMENT_SIZE, type SegmentName, segmentName, walExists } from "./segment.ts";
 import { SegmentWriter, type SegmentBatch } from "./segment-writer.ts";
 import type { WalOptions } from "./wal-options.ts";
+import { WalPositions } from "./wal-positions.ts";
 import { encodeWalSnapshot, type WalSnapshot } from "./wal-snapshot.ts";
 
 /** The initial size of a batch buffer. A buffer that grew beyond {@link BUFFER_KEPT_SIZE} is not reused. */
@@ -65,6 +66,7 @@ interface Batch extends SegmentBatch {
 }
 
 export class Wal {
+  readonly positions = new WalPositions();
   readonly #disk: Disk;
   readonly #directory: string;
   readonly #options: WalOptions;
@@ -340,6 +342,7 @@ export class Wal {
     batch.length = this.#encoder.length;
     batch.mustSync = true;
     this.#encodedOffset += batch.length;
+    this.positions.note(this.#held[this.#held.length - 1], this.#encodedOffset, this.#encoder.crc, this.#lastIndex);
     this.#sealed.push(batch);
     this.#filling = emptyBatch();
     this.#encoder.useBuffer(this.#spareBuffer ?? bufferPool.take(BUFFER_SIZE));
