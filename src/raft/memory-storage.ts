@@ -69,13 +69,24 @@ export class MemoryStorage implements Storage {
    */
   firstWithin(bytesMax: number): number {
     if (bytesMax === Infinity) return this.firstIndex();
-    const archived = this.#archive.length;
-    let first = archived + this.#entries.length;
-    for (let bytes = 0; first > 0; first--) {
-      bytes += first > archived ? this.#entries[first - archived - 1].data.length : this.#archive.sizeAt(first - 1);
+    let index = this.lastIndex();
+    for (let bytes = 0; index > this.#offset; index--) {
+      bytes += this.#sizeAt(index);
       if (bytes > bytesMax) break;
     }
-    return this.#offset + first + 1;
+    return index + 1;
+  }
+
+  /** The data bytes of the entries after `index` that have not been compacted. */
+  bytesAfter(index: number): number {
+    let bytes = 0;
+    for (let at = this.lastIndex(); at > Math.max(index, this.#offset); at--) bytes += this.#sizeAt(at);
+    return bytes;
+  }
+
+  #sizeAt(index: number): number {
+    if (index > this.#archivedIndex) return this.#entries[index - this.#archivedIndex - 1].data.length;
+    return this.#archive.sizeAt(index - this.#offset - 1);
   }
 
   term(index: number): number | undefined {

@@ -206,6 +206,7 @@ export class EtcdMember implements Member {
     this.#background = background;
     this.#leadership = leadership;
     this.#space = new SpaceComponents({ base, state, spaceAlarm, spaceUsage: background.usage, walVolume });
+    catchUp.spaceOf = (id) => this.#space.peers.lastReportOf(id);
     this.#entries = entries;
     this.#install = install;
     this.#publication = publication;

@@ -12,10 +12,11 @@ import { hashKv, propose, put } from "../support/member.ts";
 import { startServedCluster } from "../support/served-cluster.ts";
 
 const walDir = "/data/member/wal";
-const segmentSize = 256 << 10;
+let segmentSize: number;
 const space = { ...memberConfig({}).space, volumeReserveBytes: 1_000_000 };
 
 beforeEach(() => {
+  segmentSize = 256 << 10;
   const open = Wal.open.bind(Wal);
   vi.spyOn(Wal, "open").mockImplementation((disk, directory, from, options, before) =>
     open(disk, directory, from, { ...options, segmentSize }, before),
@@ -174,6 +175,49 @@ test.each([0, 1100])("a follower needs no snapshot after its disk hangs at %d sm
   await expectEqualData(scene);
   expect(scene.snapshots()).toBe(1);
 });
+
+test.each([
+  { quotaBackendBytes: 30_000_000, snapshots: 1 },
+  { quotaBackendBytes: 9_000_000, snapshots: 2 },
+])("a stalled follower with a quota of $quotaBackendBytes bytes has got $snapshots snapshots", async (each) => {
+  const scene = await startScene();
+  const { cluster, leader, follower } = scene;
+  await cluster.run(cluster.start(follower.virtual, { quotaBackendBytes: each.quotaBackendBytes }));
+  await scene.until("the follower catches up", 60, () => scene.lag() === 0 && leader.member.catchUps.length === 0);
+  const { disk } = follower.virtual.platform;
+  disk.times.isSyncStalled = true;
+  // This fills the window of in-flight appends.
+  await cluster.run(put(leader.member, "large", "x".repeat(1_100_000)));
+  for (let key = 0; key < 20; key++) await cluster.run(put(leader.member, "same", "x".repeat(100_000)));
+  await cluster.scheduler.runFor(5000);
+  disk.resumeSyncs();
+  await expectEqualData(scene);
+  expect(scene.snapshots()).toBe(each.snapshots);
+  expect(scene.count('"cause":"too-slow"')).toBe(each.snapshots - 1);
+});
+
+const damages = { "a flipped byte": Buffer.alloc(1, 0xa5), "a zeroed page": Buffer.alloc(4096) };
+
+test.each(Object.entries(damages))(
+  "%s before a receiver's entries in their segment costs no snapshot",
+  async (_, bytes) => {
+    segmentSize = 64 << 20;
+    const scene = await startScene();
+    const { cluster, leader, follower } = scene;
+    expect(scene.segments()).toHaveLength(1);
+    const file = leader.virtual.platform.disk.open(`${walDir}/${scene.segments()[0]}`, "write");
+    await cluster.run(file.write(bytes, 1_000_000));
+    file.close();
+    void scene.writeSteadily(300);
+    const resume = follower.pauseAt("applyBeforeOpenSnapshot");
+    await cluster.run(cluster.start(follower.virtual));
+    await scene.until("the installation begins", 30, () => follower.virtual.hasLogged('"applying snapshot"'));
+    await cluster.scheduler.runFor(5000);
+    resume();
+    await expectEqualData(scene);
+    expect(scene.snapshots()).toBe(1);
+  },
+);
 
 /** Each runs while the installation is paused, and resolves when the fault is over. */
 const faults: Record<string, (scene: Scene, resume: () => void) => Promise<void>> = {

@@ -90,15 +90,10 @@ export class ClusterComponents {
       isIsolated,
       isolate: (id, difference) => this.history.isolate(id, difference),
     });
-    this.snapshots = new SnapshotSource({
-      backend,
-      clock,
-      log,
-      memberId,
-      quotaBytes: state.quota.limitBytes,
-    });
+    const quotaBytes = state.quota.limitBytes;
+    this.snapshots = new SnapshotSource({ backend, clock, log, memberId, quotaBytes });
     const receivedBytes = (id: bigint): number => this.peers.metrics.of(id).receivedBytes;
-    this.catchUp = new WalCatchUp({ base: parts.base, backend, volume: parts.walVolume, receivedBytes });
+    this.catchUp = new WalCatchUp({ base: parts.base, backend, quotaBytes, volume: parts.walVolume, receivedBytes });
     node.useCompactedLog(this.catchUp);
     this.#historyClient = createPeerClient(config, platform);
     this.history = new HistoryCheck({

@@ -35,6 +35,8 @@ interface PeerState {
   kind: MemberSpace["kind"];
   /** When it last reported its size, or was not required to. */
   reportedMs: number;
+  /** The last report of a quorate member. */
+  report: SpaceReport | undefined;
   isReclaiming: boolean;
   last: LastReclamation | undefined;
   /** The store's compact revision when the member was last defragmented. */
@@ -64,6 +66,11 @@ export class PeerUsage {
     const peers = membership.members().filter(({ id, isLearner }) => id !== memberId && !isLearner);
     for (const id of this.#states.keys()) if (!peers.some((candidate) => candidate.id === id)) this.#states.delete(id);
     return Promise.all(peers.map((member) => this.#pollMember(member, isAlarmRaised)));
+  }
+
+  /** What a voter reported at the last poll to which it responded; undefined if it runs upstream etcd. */
+  lastReportOf(id: bigint): SpaceReport | undefined {
+    return this.#states.get(id)?.report;
   }
 
   /** Asks a member to reclaim its free pages, without waiting for completion. */
@@ -99,6 +106,7 @@ export class PeerUsage {
       try {
         const report = await fetchSpaceReport(dialer, { url, clusterId, method, timeoutMs: TIMEOUT_MS });
         state.kind = report === undefined ? "upstream" : "quorate";
+        state.report = report;
         if (report !== undefined) state.reportedMs = clock.monotonic();
         return report;
       } catch (error) {
@@ -145,6 +153,7 @@ export class PeerUsage {
       state = {
         kind: "unreachable",
         reportedMs: this.#parts.clock.monotonic(),
+        report: undefined,
         isReclaiming: false,
         last: undefined,
         compactRevision: 0,

@@ -40,6 +40,7 @@ export interface SpaceComponentsParts {
 
 export class SpaceComponents {
   readonly prefixQuotas: MemberPrefixQuotas;
+  readonly peers: PeerUsage;
   readonly #parts: SpaceComponentsParts;
   readonly #volume: VolumeMonitor;
   readonly #headroom: Headroom;
@@ -114,6 +115,17 @@ export class SpaceComponents {
       isEnabled: space.reclaims,
       isBlocking: () => quota.reserveBytes > 0 && monitor.current()?.cause === "free-pages",
     });
+    this.peers = new PeerUsage({
+      memberId,
+      clusterId,
+      membership,
+      dialer: this.#dialer,
+      upstream: { dial: (url, timeoutMs) => dialGrpc(url, addressOf(url), timeoutMs), clock },
+      reclaims: space.reclaims,
+      own: { backend, store },
+      clock,
+      log,
+    });
     this.#controller = new QuotaController({
       memberId,
       config,
@@ -124,17 +136,7 @@ export class SpaceComponents {
       store,
       consensus,
       history: this.#history,
-      peers: new PeerUsage({
-        memberId,
-        clusterId,
-        membership,
-        dialer: this.#dialer,
-        upstream: { dial: (url, timeoutMs) => dialGrpc(url, addressOf(url), timeoutMs), clock },
-        reclaims: space.reclaims,
-        own: { backend, store },
-        clock,
-        log,
-      }),
+      peers: this.peers,
       reclaimer: this.#reclaimer,
       report: () => this.#report(),
       isFullOfHistory: () => monitor.current()?.cause === "history",

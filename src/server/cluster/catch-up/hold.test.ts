@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { databaseScanMs, snapshotResponseMs } from "../../../peer/limits.ts";
-import { Hold } from "./hold.ts";
+import { Hold, type HoldFacts } from "./hold.ts";
 
 const [MB, GB] = [1e6, 1e9];
 
@@ -16,7 +16,7 @@ interface Case {
 
 /** Clients write 7 MB/s. @returns how and when the hold ends, and its highest lag. */
 function run({ databaseBytes, transferSeconds, installSeconds, takenBytes, entryBytes = 1000, isSilent }: Case) {
-  const hold = new Hold(0, true, { index: 0, bytes: 0 }, 0, { lagEntries: 5000, lagBytes: 48 * MB });
+  const hold = new Hold({ index: 0, bytes: 0 }, { index: 0, bytes: 0 }, true, 0, 5000);
   for (let second = 1, peakBytes = 0; second < 1e5; second++) {
     const end = { index: (second * 7 * MB) / entryBytes, bytes: second * 7 * MB };
     const taken = (Math.max(0, second - transferSeconds - installSeconds) * takenBytes) / entryBytes;
@@ -27,6 +27,7 @@ function run({ databaseBytes, transferSeconds, installSeconds, takenBytes, entry
       end,
       firstIndex: end.index - (24 * MB) / entryBytes,
       databaseBytes,
+      replayBytesMax: Math.max(databaseBytes, 48 * MB),
       receivedBytes: isSilent === true ? 0 : second,
     });
     peakBytes = Math.max(peakBytes, hold.lagBytes);
@@ -48,9 +49,42 @@ test.each([
   ["probe", "not-installed"],
 ] as const)("a rejection in the state %s has the outcome %s", (state, outcome) => {
   const end = { index: 100, bytes: 0 };
-  const hold = new Hold(100, true, end, 0, { lagEntries: 5000, lagBytes: MB });
+  const hold = new Hold(end, end, true, 0, 5000);
   const progress = { state, match: 0, next: 1 };
-  expect(hold.check({ nowMs: 1000, progress, end, firstIndex: 90, databaseBytes: MB, receivedBytes: 0 })).toBe(outcome);
+  const sizes = { databaseBytes: MB, replayBytesMax: MB, receivedBytes: 0 };
+  expect(hold.check({ nowMs: 1000, progress, end, firstIndex: 90, ...sizes })).toBe(outcome);
+});
+
+/** Each entry has 1 MB. The leader has the last five in memory, and the follower may replay ten. */
+function factsAt(second: number, match: number, lastIndex: number): HoldFacts {
+  return {
+    nowMs: second * 1000,
+    progress: { state: "replicate", match, next: match + 1 },
+    end: { index: lastIndex, bytes: lastIndex * MB },
+    firstIndex: lastIndex - 4,
+    databaseBytes: GB,
+    replayBytesMax: 10 * MB,
+    receivedBytes: second,
+  };
+}
+
+test("the lag of a follower includes the entries from before its hold", () => {
+  const hold = new Hold({ index: 0, bytes: 0 }, { index: 8, bytes: 8 * MB }, false, 0, 5000);
+  expect([hold.check(factsAt(1, 4, 14)), hold.lagBytes]).toEqual([undefined, 10 * MB]);
+  expect(hold.check(factsAt(2, 4, 15))).toBe("too-slow");
+});
+
+test("a receiver may lag further than other followers only until it has caught up", () => {
+  const start = { index: 0, bytes: 0 };
+  const hold = new Hold(start, start, true, 0, 5000);
+  const outcomes = [factsAt(1, 0, 20), factsAt(2, 1, 50), factsAt(3, 50, 51), factsAt(4, 50, 61)];
+  expect(outcomes.map((facts) => hold.check(facts))).toEqual([undefined, undefined, undefined, "too-slow"]);
+});
+
+test("a follower whose next entries are in memory is not given up, even if the database is full", () => {
+  const hold = new Hold({ index: 0, bytes: 0 }, { index: 8, bytes: 8 * MB }, false, 0, 5000);
+  const progress = { state: "replicate", match: 0, next: 6 } as const;
+  expect(hold.check({ ...factsAt(1, 0, 9), progress, replayBytesMax: 0 })).toBeUndefined();
 });
 
 test("a follower that is slower than the writes is given up once a snapshot is cheaper", () => {

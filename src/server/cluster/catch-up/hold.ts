@@ -4,8 +4,8 @@
  *     snapshot transfer ──► installation ──► catch-up ──► released
  *     any lag               any lag, for a limited time; then no more than the highest so far
  *
- * Catching up has no time limit, so a follower that is faster than the writes finishes, however small its margin. A lag is never
- * too large while its entries are cheaper than a snapshot.
+ * Catching up has no time limit, so a follower that is faster than the writes finishes, however small its margin. Any other
+ * follower, and a receiver that has caught up once, may lag only as far as replay-limit.ts allows.
  */
 import { connectionTimeoutMs } from "../../../http1/limits.ts";
 import { databaseScanMs } from "../../../peer/limits.ts";
@@ -16,13 +16,6 @@ import type { SnapshotCause } from "../../../wire/snapshot-causes.ts";
 const GRACE_MS = 30_000;
 /** An installation or a restart scans the database for free pages, and again for the key index. */
 const SCANS_PER_START = 2;
-
-export interface HoldLimits {
-  /** An installation may continue while the lag is within this, because etcd's leader has that many entries in memory. */
-  readonly lagEntries: number;
-  /** The lag that any follower may have. */
-  readonly lagBytes: number;
-}
 
 /** The end of the leader's log at some time. */
 export interface LogEnd {
@@ -38,6 +31,8 @@ export interface HoldFacts {
   /** The first index of the Raft log in memory. */
   readonly firstIndex: number;
   readonly databaseBytes: number;
+  /** The lag that the follower may have in any phase. */
+  readonly replayBytesMax: number;
   /** A counter of the bytes from the follower. Its connection is no sign of life: a new member rejects streams at first. */
   readonly receivedBytes: number;
 }
@@ -47,7 +42,9 @@ export class Hold {
   index: number;
   /** Whether the follower had sent something shortly before the last check. */
   isResponding = true;
-  readonly #limits: HoldLimits;
+  /** Whether the follower has not caught up since its snapshot. */
+  isReceiver: boolean;
+  readonly #lagEntries: number;
   readonly #beganMs: number;
   /** When a transfer was last seen in flight, and the last index then. Undefined for a follower that only lags. */
   #transfer: { readonly atMs: number; readonly index: number } | undefined;
@@ -55,25 +52,35 @@ export class Hold {
   #deadlineMs = -Infinity;
   #heard = { bytes: -1, atMs: 0 };
   #peakLagBytes = 0;
-  /** The ends of the log at earlier checks, from the last one that the follower has reached. */
+  /** The follower's first position and the ends of the log at earlier checks, from the last one that the follower has reached. */
   readonly #ends: LogEnd[];
 
-  constructor(index: number, hasSnapshot: boolean, end: LogEnd, nowMs: number, limits: HoldLimits) {
-    this.index = index;
-    this.#limits = limits;
+  /**
+   * @param start - the end of the follower's log, or of its snapshot.
+   * @param lagEntries - an installation may continue while the lag is within this, because etcd's leader has that many entries in memory.
+   */
+  constructor(start: LogEnd, end: LogEnd, hasSnapshot: boolean, nowMs: number, lagEntries: number) {
+    this.index = start.index;
+    this.isReceiver = hasSnapshot;
+    this.#lagEntries = lagEntries;
     this.#beganMs = nowMs;
     this.#transfer = hasSnapshot ? { atMs: nowMs, index: end.index } : undefined;
-    this.#ends = [end];
+    this.#ends = [start];
+    this.#advance(start.index, end);
   }
 
-  /** The bytes that the follower lacks, of those that were appended since the hold began. */
+  /** The bytes that the follower lacks. The entries between two checks count as equal in size. */
   get lagBytes(): number {
-    return this.#ends[this.#ends.length - 1].bytes - this.#ends[0].bytes;
+    const ends = this.#ends;
+    if (ends.length === 1) return 0;
+    const [reached, next] = ends;
+    const takenBytes = ((this.index - reached.index) / (next.index - reached.index)) * (next.bytes - reached.bytes);
+    return Math.round(ends[ends.length - 1].bytes - reached.bytes - takenBytes);
   }
 
   /** Call every second. @returns why the hold ends, if it does. */
   check(facts: HoldFacts): SnapshotCause | "caught-up" | undefined {
-    const { nowMs, progress, end, firstIndex, databaseBytes, receivedBytes } = facts;
+    const { nowMs, progress, end, firstIndex, databaseBytes, replayBytesMax, receivedBytes } = facts;
     const previousEnd = this.#ends[this.#ends.length - 1];
     const isSending = progress.state === "snapshot";
     this.#advance(progress.match, end);
@@ -85,10 +92,13 @@ export class Hold {
     if (nowMs <= this.#deadlineMs) this.#peakLagBytes = Math.max(this.#peakLagBytes, this.lagBytes);
     // During a transfer, the rejection of an earlier probe may lower `next`, which has no effect.
     if (!isSending && progress.next <= this.index) return "not-installed";
-    if (this.#transfer !== undefined && nowMs - this.#transfer.atMs < GRACE_MS) return undefined;
-    if (progress.match >= Math.max(previousEnd.index, firstIndex - 1)) return "caught-up";
+    if (!isSending && progress.match >= Math.max(previousEnd.index, firstIndex - 1)) {
+      this.isReceiver = false;
+      return nowMs - (this.#transfer?.atMs ?? -Infinity) < GRACE_MS ? undefined : "caught-up";
+    }
     if (silentMs >= GRACE_MS + SCANS_PER_START * databaseScanMs(databaseBytes)) return "no-response";
-    if (this.lagBytes <= Math.max(this.#peakLagBytes, databaseBytes, this.#limits.lagBytes)) return undefined;
+    if (this.lagBytes <= replayBytesMax) return undefined;
+    if (this.isReceiver ? this.lagBytes <= this.#peakLagBytes : progress.next >= firstIndex) return undefined;
     return this.isResponding ? "too-slow" : "no-response";
   }
 
@@ -104,7 +114,7 @@ export class Hold {
     const { atMs, index } = this.#transfer;
     // A transfer that took longer than a scan shows that the follower's disk may be that slow.
     const scanMs = Math.max(databaseScanMs(databaseBytes), atMs - this.#beganMs);
-    const isInstalling = progress.match < index && end.index - this.index <= this.#limits.lagEntries;
+    const isInstalling = progress.match < index && end.index - this.index <= this.#lagEntries;
     const installedMs = Math.max(atMs + SCANS_PER_START * scanMs, isInstalling ? nowMs : 0);
     this.#deadlineMs = Math.max(this.#deadlineMs, installedMs + GRACE_MS);
   }

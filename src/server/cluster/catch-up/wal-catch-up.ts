@@ -22,6 +22,7 @@ import { type SnapshotCause, snapshotCauses } from "../../../wire/snapshot-cause
 import type { MemberContext } from "../../consensus/member-context.ts";
 import type { FollowerCatchUp } from "../../contract/member.ts";
 import { Hold, type LogEnd } from "./hold.ts";
+import { type ReplayFacts, replayBytesMax } from "./replay-limit.ts";
 import { WalFeed } from "./wal-feed.ts";
 
 const CHECK_MS = 1_000;
@@ -31,7 +32,8 @@ const BATCH_BYTES_MAX = 4 << 20;
 
 export interface WalCatchUpParts {
   readonly base: MemberContext;
-  readonly backend: { readonly size: number };
+  readonly backend: ReplayFacts["database"];
+  readonly quotaBytes: number;
   /** The volume of the WAL. */
   readonly volume: { readonly headroomBytes: number; poll(): Promise<void> };
   /** A counter of the bytes from a peer. */
@@ -58,6 +60,8 @@ interface Held {
 export class WalCatchUp implements CompactedLog {
   /** Called when the kept segments may take too much of the volume. */
   onPurgeNeeded: () => void = () => undefined;
+  /** What a follower last reported about its space. */
+  spaceOf: (id: bigint) => ReplayFacts["report"] = () => undefined;
   readonly #parts: WalCatchUpParts;
   readonly #log: Logger;
   readonly #byId = new Map<bigint, Follower>();
@@ -186,11 +190,17 @@ export class WalCatchUp implements CompactedLog {
     const { config, platform, bootstrapped, consensus } = this.#parts.base;
     const { raftLogBytes, heldRaftLogBytes } = config.memory;
     const follower = this.#follower(id);
-    const limits = { lagEntries: config.snapshotCatchUpEntries, lagBytes: 2 * raftLogBytes };
-    const hold = new Hold(index, hasSnapshot, this.#end, platform.clock.monotonic(), limits);
+    const end = this.#end;
+    const start = { index, bytes: end.bytes - bootstrapped.storage.bytesAfter(index) };
+    const hold = new Hold(start, end, hasSnapshot, platform.clock.monotonic(), config.snapshotCatchUpEntries);
     const termAt = termLookup(consensus.node.termsFrom(index));
     const feed = new WalFeed({
-      reader: new CommittedReader(platform.disk, bootstrapped.dirs.walDir, CHUNK_BYTES),
+      reader: new CommittedReader(
+        platform.disk,
+        bootstrapped.dirs.walDir,
+        CHUNK_BYTES,
+        bootstrapped.wal.positions.list(),
+      ),
       wal: bootstrapped.wal,
       batchBytes: Math.min(BATCH_BYTES_MAX, raftLogBytes / 4),
       firstIndex: () => bootstrapped.storage.firstIndex(),
@@ -233,7 +243,7 @@ export class WalCatchUp implements CompactedLog {
   }
 
   #hasCaughtUp(follower: Follower, progress: Progress): boolean {
-    const { base, backend, receivedBytes } = this.#parts;
+    const { base, backend, quotaBytes, receivedBytes } = this.#parts;
     const firstIndex = base.bootstrapped.storage.firstIndex();
     if (follower.held === undefined) return progress.state === "replicate" && progress.match >= firstIndex;
     const { hold, place } = follower.held;
@@ -243,6 +253,13 @@ export class WalCatchUp implements CompactedLog {
       end: this.#end,
       firstIndex,
       databaseBytes: backend.size,
+      replayBytesMax: replayBytesMax({
+        database: backend,
+        quotaBytes,
+        report: this.spaceOf(progress.id),
+        isReceiver: hold.isReceiver,
+        shortLagBytes: 2 * base.config.memory.raftLogBytes + progress.inflights.bytesMax,
+      }),
       receivedBytes: receivedBytes(progress.id),
     });
     if (outcome === "caught-up") return true;
