@@ -18,6 +18,7 @@ const valid: LoadHistory = {
   operations: [join],
   waits: [{ member: "m1", startMs: 1_000, endMs: 6_000 }],
   snapshots: [{ receiver: "m4", atMs: 2_000 }],
+  space: [],
 };
 
 function messagesOf(change: Partial<LoadHistory>): string[] {
@@ -58,6 +59,14 @@ test("a wait is bounded, apart from the time in which its member joins or restar
   expect(messagesOf(waiting("m4", 25_000))).toEqual([]);
   expect(messagesOf(waiting("m4", 25_100))).toHaveLength(1);
   expect(messagesOf({ ...waiting("m4", 7_100), operations: [compaction], snapshots: [] })).toHaveLength(1);
+});
+
+test("only a snapshot's receiver may exceed its quota, while it catches up, and without an alarm", () => {
+  const exceeding = (atMs: number, hasAlarm = false) => ({ space: [{ member: "m4", atMs, share: 1.2, hasAlarm }] });
+  expect(messagesOf(exceeding(3_000))).toEqual([]);
+  expect(messagesOf(exceeding(3_000, true))).toEqual(["m4 raises NOSPACE"]);
+  for (const change of [exceeding(1_500), exceeding(20_001), { ...exceeding(3_000), snapshots: [] }])
+    expect(messagesOf(change)).toEqual(["m4 exceeds its quota"]);
 });
 
 test("an operation does not pass because the writes have failed", () => {

@@ -2,12 +2,13 @@
  * Checks the guarantee for a steady load that each disk and link can carry with a margin:
  *
  * - Every operation finishes before the load stops, and is started over at most once.
- * - A member receives at most one Raft snapshot from each leader during its join or restart, and none otherwise.
- * - A client's put succeeds within a bounded time, unless its member is joining or restarting.
+ * - A member receives at most one Raft snapshot from each leader during its join, restart or stall, and none otherwise.
+ * - A client's put succeeds within a bounded time, unless its member is in one of those.
+ * - No member raises NOSPACE. Only the file of a snapshot's receiver may grow beyond its quota, until it has caught up.
  * - The cluster sustains the load, so no operation finishes only because the writes have stopped.
  */
 import type { Violation } from "../history/history.ts";
-import type { LoadHistory, OperationRecord } from "../history/load-history.ts";
+import type { LoadHistory, OperationRecord, SpaceRecord } from "../history/load-history.ts";
 
 const restartsMax = 1;
 /** Below etcd's request timeout of 7 s, and long enough for an election. */
@@ -15,7 +16,23 @@ const waitMsMax = 5_000;
 const writtenShareMin = 2 / 3;
 
 export function checkProgress(history: LoadHistory): Violation[] {
-  return [...checkSnapshots(history), ...checkOperations(history), ...checkWaits(history), ...checkThroughput(history)];
+  const checks = [checkSnapshots, checkOperations, checkSpace, checkWaits, checkThroughput];
+  return checks.flatMap((check) => check(history));
+}
+
+function checkSpace({ operations, snapshots, space }: LoadHistory): Violation[] {
+  const isReceiving = ({ member, atMs }: SpaceRecord): boolean =>
+    catchUpsOf(operations, member).some(
+      ({ startMs, endMs = Infinity }) =>
+        atMs <= endMs &&
+        snapshots.some((sent) => sent.receiver === member && sent.atMs >= startMs && sent.atMs <= atMs),
+    );
+  const first = space.find((record) => record.hasAlarm || !isReceiving(record));
+  if (first === undefined) return [];
+  const message = `${first.member} ${first.hasAlarm ? "raises NOSPACE" : "exceeds its quota"}`;
+  return [
+    violation(message, [`at [${first.atMs.toFixed(0)}], with a file of ${first.share.toFixed(2)} times its quota`]),
+  ];
 }
 
 function checkOperations({ operations, endMs: loadEndMs }: LoadHistory): Violation[] {
@@ -37,7 +54,7 @@ function checkSnapshots({ operations, snapshots }: LoadHistory): Violation[] {
     const excess = catchUps.reduce((left, each) => left - explainedCount(each, times), times.length);
     if (excess === 0) return [];
     const details = [
-      `at [${times.map((atMs) => atMs.toFixed(0)).join("], [")}], for ${catchUps.length} joins and restarts`,
+      `at [${times.map((atMs) => atMs.toFixed(0)).join("], [")}], for ${catchUps.length} joins, restarts and stalls`,
     ];
     return [violation(`${member} is sent ${times.length} snapshots, ${excess} more than it should need`, details)];
   });
@@ -70,7 +87,7 @@ function checkThroughput({ offeredBytes, writtenBytes }: LoadHistory): Violation
 }
 
 function catchUpsOf(operations: readonly OperationRecord[], name: string): OperationRecord[] {
-  return operations.filter(({ kind, member }) => member === name && (kind === "join" || kind === "restart"));
+  return operations.filter(({ kind, member }) => member === name && ["join", "restart", "stall"].includes(kind));
 }
 
 function violation(message: string, details: readonly string[]): Violation {

@@ -20,6 +20,15 @@ export interface WaitRecord {
   readonly endMs: number;
 }
 
+/** A moment at which a member's file had grown beyond its quota, or it had raised NOSPACE. */
+export interface SpaceRecord {
+  readonly member: string;
+  readonly atMs: number;
+  /** The file's size, as a share of its quota. */
+  readonly share: number;
+  readonly hasAlarm: boolean;
+}
+
 export interface LoadHistory {
   /** When the load stopped. */
   readonly endMs: number;
@@ -28,6 +37,7 @@ export interface LoadHistory {
   readonly writtenBytes: number;
   readonly operations: readonly OperationRecord[];
   readonly waits: readonly WaitRecord[];
+  readonly space: readonly SpaceRecord[];
   /** The Raft snapshots that a leader began to send. */
   readonly snapshots: readonly { readonly receiver: string; readonly atMs: number }[];
 }

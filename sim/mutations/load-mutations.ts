@@ -1,4 +1,5 @@
 /** Bugs that keep an operation from finishing, or clients from being served, only under a steady load. */
+import { Hold } from "../../src/server/cluster/catch-up/hold.ts";
 import { WalCatchUp } from "../../src/server/cluster/catch-up/wal-catch-up.ts";
 import { WaiterDeletions } from "../../src/server/cluster/waiter-deletions.ts";
 import { ResponsePacer } from "../../src/server/consensus/response-pacer.ts";
@@ -13,6 +14,14 @@ export const loadMutations = {
     description: "a snapshot's receiver gets another snapshot if its next entries have left the leader's memory",
     load: { profile: "link", operations: ["join"], applyAhead: false },
     install: () => wrap(WalCatchUp.prototype, "term", () => undefined),
+  },
+  "replay-ignores-quota": {
+    description: "a stalled follower replays a lag as large as the database, whatever its quota",
+    load: { profile: "quota", operations: ["stall", "stall"], applyAhead: false },
+    install: () =>
+      wrap(Hold.prototype, "check", function (this: Hold, check, facts) {
+        return check.call(this, { ...facts, replayBytesMax: Math.max(facts.replayBytesMax, facts.databaseBytes) });
+      }),
   },
   "ahead-outruns-disk": {
     description: "responses that precede the WAL are not paced, so a client builds a backlog for which all others wait",

@@ -14,7 +14,7 @@ test("every operation and bottleneck occurs with and without apply-ahead, and pl
     const loads = plans.flatMap(({ applyAhead, load }) => (applyAhead?.[0] === appliesAhead ? [load!] : []));
     const kinds = new Set(loads.flatMap(({ operations }) => operations.map(({ kind }) => kind)));
     expect([...kinds].sort().join(" ")).toBe(
-      "backup compaction defragmentation join lockCleanUp restart snapshot verification",
+      "backup compaction defragmentation join lockCleanUp restart snapshot stall verification",
     );
     const limits = new Set(loads.flatMap(({ bottlenecks }) => bottlenecks.flatMap((each) => Object.keys(each))));
     expect([...limits].sort().join(" ")).toBe("diskBytesPerMs linkBytesPerMs machine syncMs");

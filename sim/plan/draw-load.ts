@@ -9,8 +9,9 @@ import type { Plan } from "./plan.ts";
  * - `link`, `disk`, `fsync`: that is slow, and the budgets are small.
  * - `saturatedDisk`: a bulk writer uses all the bandwidth of its member's disk, and no operation runs.
  * - `lag`: a follower with slow fsyncs lags by several MiB, within the default budgets. Its bytes make the run expensive.
+ * - `quota`: nothing is slow, the database takes most of its quota, and a follower misses more writes than the rest holds.
  */
-export type LoadProfile = "link" | "disk" | "fsync" | "saturatedDisk" | "lag";
+export type LoadProfile = "link" | "disk" | "fsync" | "saturatedDisk" | "lag" | "quota";
 
 export interface LoadOptions {
   readonly seed: number;
@@ -42,7 +43,13 @@ const profiles: readonly LoadProfile[] = [
   "saturatedDisk",
   "saturatedDisk",
   "lag",
+  "quota",
 ];
+/** The share of its quota that a database takes. Behind a bottleneck, a snapshot or backup pins pages for as long as it runs. */
+const quotaShares = { quota: 0.6, bottleneck: 0.25 };
+const compactionIntervalMs = 1_000;
+/** The intervals of history that a database holds: two between compactions, and one while a compaction runs. */
+const historyIntervals = 3;
 /** A join can only be the first operation. */
 const kinds: readonly LoadOperationKind[] = [
   "restart",
@@ -66,11 +73,15 @@ export function drawLoadPlan(options: LoadOptions): Plan {
   const profile = options.profile ?? pick(random, profiles);
   const isSaturated = profile === "saturatedDisk";
   const members = options.members ?? pick(random, profile === "link" || profile === "disk" ? [1, 3, 3, 3] : [3]);
-  const load = isSaturated
+  const drawn = isSaturated
     ? drawSaturation(random, members)
     : profile === "lag"
       ? drawLag(random, members)
-      : drawLoad(random, { ...options, profile }, members);
+      : profile === "quota"
+        ? drawNearQuota(random, options, members)
+        : drawLoad(random, { ...options, profile }, members);
+  const hasQuota = profile === "quota" || (profile === "link" && new SeededRandom(seed ^ 0x9007a).below(2) === 0);
+  const load = hasQuota ? { ...drawn, compactionIntervalMs } : drawn;
   const hasBackup = load.operations.some(({ kind }) => kind === "backup" || kind === "verification");
   const appliesAhead = options.applyAhead ?? (profile !== "lag" && random.below(3) < (isSaturated ? 2 : 1));
   // Only a leader keeps entries for a follower that lags. Its successor has the catch-up entries, as in etcd.
@@ -90,16 +101,26 @@ export function drawLoadPlan(options: LoadOptions): Plan {
     applyAhead: [appliesAhead],
     memory: profile === "lag" ? undefined : drawMemory(random, load, isSaturated),
     // A cut takes several fsyncs.
-    segmentSize: load.bottlenecks[0].syncMs !== undefined ? 64 * MiB : pick(random, [256 * KiB, MiB]),
+    segmentSize: load.bottlenecks.at(0)?.syncMs !== undefined ? 64 * MiB : pick(random, [256 * KiB, MiB]),
     flags: [
       `--snapshot-count=${pick(random, [50, 100_000])}`,
       `--snapshot-catchup-entries=${pick(random, [needsCatchUpEntries ? 5_000 : 20, 5_000])}`,
-      `--compaction-batch-limit=${pick(random, [10, 1_000])}`,
+      `--compaction-batch-limit=${pick(random, [10, profile === "quota" ? 10 : 1_000])}`,
       `--max-wals=${pick(random, [1, 5])}`,
       `--corrupt-check-time=${2 * corruptCheckMs}ms`,
       ...(hasBackup ? ["--quorate-backup-url=s3://simulated"] : []),
+      ...(hasQuota ? quotaFlags(load, quotaShares[profile === "quota" ? "quota" : "bottleneck"]) : []),
     ],
   };
+}
+
+function quotaFlags({ keys, valueBytes, bytesPerMs }: Load, share: number): string[] {
+  const quotaBytes = Math.ceil((keys * valueBytes + historyIntervals * compactionIntervalMs * bytesPerMs) / share);
+  return [
+    `--quota-backend-bytes=${quotaBytes}`,
+    `--quorate-space-reserve-bytes=${Math.ceil(quotaBytes / 20)}`,
+    "--quorate-space-compact=false",
+  ];
 }
 
 /**
@@ -108,7 +129,7 @@ export function drawLoadPlan(options: LoadOptions): Plan {
  */
 function drawMemory(random: SeededRandom, load: Load, isSaturated: boolean): Plan["memory"] {
   const raftLogBytes = isSaturated ? 8 * MiB : 2 * MiB;
-  const bufferBytesMin = bufferMargin * fsyncsPerBuffer * (load.bottlenecks[0].syncMs ?? 0) * load.bytesPerMs;
+  const bufferBytesMin = bufferMargin * fsyncsPerBuffer * (load.bottlenecks.at(0)?.syncMs ?? 0) * load.bytesPerMs;
   return {
     raftLogBytes,
     writeBufferBytes: isSaturated ? raftLogBytes : Math.max(bufferBytesMin, pick(random, [MiB, 2 * MiB])),
@@ -142,6 +163,28 @@ function drawLag(random: SeededRandom, members: number): Load {
   };
 }
 
+/** A lag is as large as the database or smaller, so a snapshot never is the cheaper way to catch up. */
+function drawNearQuota(random: SeededRandom, { minutes, operations }: LoadOptions, members: number): Load {
+  const [keys, valueBytes, bytesPerMs] = [500, 15_000, 600];
+  const machine = random.below(members);
+  const drawLagMs = (): number => Math.ceil((pick(random, [0.15, 0.5, 0.9, 1]) * keys * valueBytes) / bytesPerMs);
+  const operationOf = (kind: LoadOperationKind): LoadOperation => {
+    if (kind === "stall") return { kind, machine, of: pick(random, ["process", "disk"] as const), forMs: drawLagMs() };
+    return { kind: "restart", machine, how: "kill", forMs: 6_000, installMs: drawLagMs() };
+  };
+  const count = Math.ceil(minutes * operationsPerMinute);
+  const drawn = Array.from({ length: count }, () => pick(random, ["stall", "stall", "restart"] as const));
+  return {
+    keys,
+    valueBytes,
+    bytesPerMs,
+    leader: (machine + 1) % members,
+    bottlenecks: [],
+    // Otherwise the cluster has no quorum meanwhile.
+    operations: members < 3 ? [] : (operations ?? drawn).map(operationOf),
+  };
+}
+
 function drawLoad(random: SeededRandom, options: LoadOptions, members: number): Load {
   const { minutes, profile } = options;
   const bytesPerMs = pick(random, [250, 400]);
@@ -164,6 +207,7 @@ function drawLoad(random: SeededRandom, options: LoadOptions, members: number): 
   const operationOf = (kind: LoadOperationKind, at: number): LoadOperation[] => {
     const machine = kind === "join" ? members : at === 0 || random.below(3) > 0 ? slow : random.below(size);
     if (kind === "snapshot") return [{ kind, machine, linkBytesPerMs: margin * bytesPerMs }];
+    if (kind === "stall") return [];
     if (kind !== "restart" && kind !== "join") return [{ kind, machine }];
     const transferAfterMs = transfers.below(3) === 0 ? transfers.below(20_000) : undefined;
     if (kind === "join") return [{ kind, machine, transferAfterMs }];

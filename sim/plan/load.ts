@@ -16,10 +16,14 @@ export type LoadOperation = {
   readonly machine: Position;
   /** For a join or restart: the leadership moves to a third member this long after the machine has booted. */
   readonly transferAfterMs?: number | undefined;
+  /** For a join or restart: the installation of a Raft snapshot takes this much longer. */
+  readonly installMs?: number | undefined;
 } & (
   | { readonly kind: "join" }
   /** It is down for `forMs`, and must then catch up. */
   | { readonly kind: "restart"; readonly how: "stop" | "kill" | "powerFail"; readonly forMs: number }
+  /** A follower's process is paused, or its fsyncs hang, for `forMs`. It must then catch up. */
+  | { readonly kind: "stall"; readonly of: "process" | "disk"; readonly forMs: number }
   /** `etcdctl snapshot save` over a link of this bandwidth. */
   | { readonly kind: "snapshot"; readonly linkBytesPerMs: number }
   | { readonly kind: "compaction" }
@@ -42,6 +46,8 @@ export interface Load {
   readonly bytesPerMs: number;
   /** Where a second writer sends each put as soon as the previous one has returned. No disk has a margin over that. */
   readonly bulkWriterAt?: Position | undefined;
+  /** At this interval, the history before the previous such time is compacted, as by an API server. */
+  readonly compactionIntervalMs?: number | undefined;
   /** The leader when the load begins. */
   readonly leader: Position;
   readonly bottlenecks: readonly Bottleneck[];

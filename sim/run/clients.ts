@@ -34,6 +34,7 @@ export const clientIds = {
   loadOperations: 909,
   removedMember: 910,
   remainingMember: 911,
+  compactor: 912,
 } as const;
 
 /** The workloads start this long after the members. */

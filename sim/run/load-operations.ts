@@ -47,6 +47,8 @@ export class LoadOperations {
         return this.#join(operation);
       case "restart":
         return this.#restart(machine, operation);
+      case "stall":
+        return this.#stall(machine, operation);
       case "snapshot":
         return this.#saveSnapshot(machine, operation.linkBytesPerMs);
       case "compaction":
@@ -62,29 +64,40 @@ export class LoadOperations {
     }
   }
 
-  async #join({ transferAfterMs }: LoadOperation): Promise<void> {
+  async #join(operation: LoadOperation): Promise<void> {
     const { operator, bottlenecks } = this.#parts;
     const machine = await operator.addLearner();
     bottlenecks.apply();
-    await this.#catchUp(machine, transferAfterMs);
+    await this.#catchUp(machine, operation);
     await operator.promote(machine);
   }
 
-  async #restart(
-    machine: Machine,
-    { how, forMs, transferAfterMs }: LoadOperation & { kind: "restart" },
-  ): Promise<void> {
+  async #restart(machine: Machine, operation: LoadOperation & { kind: "restart" }): Promise<void> {
+    const { how, forMs } = operation;
     const { world, bottlenecks } = this.#parts;
     await machine[how]();
     await world.sleep(forMs);
     void machine.boot();
     bottlenecks.apply();
-    await this.#catchUp(machine, transferAfterMs);
+    await this.#catchUp(machine, operation);
+  }
+
+  async #stall(machine: Machine, operation: LoadOperation & { kind: "stall" }): Promise<void> {
+    const { platform } = machine;
+    if (platform === undefined) throw new Error(`${machine.name} does not run`);
+    const { clock, disk } = platform;
+    if (operation.of === "process") clock.pause();
+    else disk.times.isSyncStalled = true;
+    await this.#parts.world.sleep(operation.forMs);
+    if (operation.of === "process") clock.resume();
+    else disk.resumeSyncs();
+    await this.#catchUp(machine, operation);
   }
 
   /** Includes the verification of a snapshot that the member has installed. */
-  async #catchUp(machine: Machine, transferAfterMs = Infinity): Promise<void> {
+  async #catchUp(machine: Machine, { transferAfterMs = Infinity, installMs }: LoadOperation): Promise<void> {
     const { world, operator, leader } = this.#parts;
+    if (installMs !== undefined) machine.failpoints?.set("applyBeforeOpenSnapshot", `1*sleep(${installMs})`);
     let transferAtMs = world.nowMs + transferAfterMs;
     await this.#until(async () => {
       if (world.nowMs >= transferAtMs) {

@@ -20,6 +20,7 @@ import { clientIds, type Clients } from "./clients.ts";
 import { LoadOperations } from "./load-operations.ts";
 import type { Operator } from "./operator.ts";
 import type { RunState } from "./run-state.ts";
+import { sampleSpace } from "./space-samples.ts";
 
 /** The load runs for this long before the first operation and after each, so that queues reach their steady length. */
 const settleMs = 2_000;
@@ -79,6 +80,8 @@ export class LoadPhase {
     this.#logEvent("the load begins");
     this.#bottlenecks.apply();
     void steady.writeSteadily();
+    if (load.compactionIntervalMs !== undefined) void this.#compactRegularly(load.compactionIntervalMs);
+    const sampling = sampleSpace(world, () => this.#isOver);
     const { bulkWriterAt } = load;
     if (bulkWriterAt !== undefined)
       void this.#writer(clientIds.bulkWriter, () => operator.machines[bulkWriterAt]).writeInBulk();
@@ -105,7 +108,18 @@ export class LoadPhase {
     if (!(await state.runUntilSettled(probing))) return undefined;
     this.#bottlenecks.remove();
     const waits = (await probing).flat();
-    return { endMs, offeredBytes, writtenBytes, operations: this.#records, waits, snapshots };
+    if (!(await state.runUntilSettled(sampling))) return undefined;
+    return { endMs, offeredBytes, writtenBytes, operations: this.#records, waits, snapshots, space: await sampling };
+  }
+
+  async #compactRegularly(intervalMs: number): Promise<void> {
+    const { world, clients } = this.#parts;
+    for (let revision: number | undefined; !this.#isOver; await world.sleep(intervalMs)) {
+      const leader = this.#leader();
+      const client = clients.clientOf(leader, clientIds.compactor, putTimeoutMs);
+      if (revision !== undefined) void client.perform({ kind: "compact", revision });
+      revision = leader.member?.store.currentRevision;
+    }
   }
 
   async #prepare(writer: LoadWriter): Promise<void> {
@@ -124,7 +138,7 @@ export class LoadPhase {
     if (operation.kind === "lockCleanUp") return overheadMs;
     const { load, operator } = this.#parts;
     const databaseBytes = Math.max(...operator.machines.map(({ member }) => member?.backend.size ?? 0));
-    const downMs = operation.kind === "restart" ? operation.forMs : 0;
+    const downMs = ("forMs" in operation ? operation.forMs : 0) + (operation.installMs ?? 0);
     return overheadMs + (operation.transferAfterMs ?? 0) * 3 + downMs + 2 * (downMs + databaseBytes / load.bytesPerMs);
   }
 
