@@ -51,6 +51,7 @@ const host = [
   // Uses the HTTP/1 parser of node:http on connections that the platform accepted.
   "http-api/server.ts",
   // Hashes passwords on a worker thread.
+  "server/auth/bcrypt.ts",
   "server/auth/passwords.ts",
   // Uses yauzl on a file that the platform opened.
   "offline/unpack/zip.ts",

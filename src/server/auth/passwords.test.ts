@@ -1,6 +1,9 @@
 import { Worker } from "node:worker_threads";
+import { compareSync } from "bcryptjs";
+import fc from "fast-check";
 import { afterEach, expect, test, vi } from "vitest";
 import { testPlatform } from "../../../test/support/member.ts";
+import { decodeName } from "../../wire/exact-names.ts";
 import { Passwords } from "./passwords.ts";
 
 const opened: Passwords[] = [];
@@ -30,6 +33,27 @@ test("hashes compatible with Go's bcrypt are accepted", async () => {
   const bcrypt = passwords(4);
   expect(await bcrypt.matches("U*U", "$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW", "u")).toBe(true);
   expect(await bcrypt.matches("", "$2a$05$CCCCCCCCCCCCCCCCCCCCC.7uG0VCzI2bS7j6ymqJi9CdcdxiRTWNy", "u")).toBe(true);
+});
+
+test("passwords that differ in one byte never match, whether or not they are UTF-8", async () => {
+  const bcrypt = passwords(4);
+  const bytes = fc.uint8Array({ minLength: 1, maxLength: 72, min: 1, size: "max" });
+  const property = fc.asyncProperty(bytes, fc.nat(), fc.integer({ min: 1, max: 127 }), async (right, at, flip) => {
+    const wrong = right.map((byte, index) => (index === at % right.length ? byte ^ flip : byte));
+    for (const hash of [await bcrypt.hash(decodeName(right)), bcrypt.hashSync(decodeName(right))]) {
+      expect(await bcrypt.matches(decodeName(right), hash, "u")).toBe(true);
+      expect(await bcrypt.matches(decodeName(wrong), hash, "u")).toBe(false);
+    }
+  });
+  await fc.assert(property, { numRuns: 30 });
+});
+
+test("text is hashed as UTF-8, and a login ignores what follows 72 bytes", async () => {
+  const bcrypt = passwords(4);
+  const password = "é".repeat(36);
+  const hash = await bcrypt.hash(password);
+  expect(compareSync(password, hash)).toBe(true);
+  expect(await bcrypt.matches(`${password}more`, hash, "u")).toBe(true);
 });
 
 test("a missing or malformed hash never matches", async () => {

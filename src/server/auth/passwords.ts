@@ -1,22 +1,24 @@
 /**
  * Passwords: hashed and checked with bcrypt in a dedicated thread, because one hash takes tens of milliseconds on
- * purpose. The thread starts with the first password and does not keep the process alive. Its source is a string that
- * includes bcrypt's, so that it runs from the sources, a standalone bundle and a single executable alike.
+ * purpose. The thread starts with the first password and does not keep the process alive.
+ * Passwords and names are strings of wire/exact-names.ts, and their original bytes are hashed.
  *
  * Concurrent logins with the same name and password share one hash. Simple tokens do not outlive a member, so after a
  * restart all instances of a service log in at once; hashed one by one, they would time out and retry indefinitely.
  * The thread receives one password at a time, so a cancelled call leaves the queue without being hashed.
  */
 import { createHmac, timingSafeEqual } from "node:crypto";
-import { createRequire } from "node:module";
+import { runInThisContext } from "node:vm";
 import { Worker } from "node:worker_threads";
-import { encodeBase64, hashSync } from "bcryptjs";
+import { encodeBase64 } from "bcryptjs";
 import { assert } from "../../base/assert.ts";
 import { asError } from "../../base/errors.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { Random } from "../../platform/random.ts";
 import { EtcdError } from "../../wire/errors.ts";
+import { encodeName } from "../../wire/exact-names.ts";
 import type { PasswordCaller } from "../contract/member.ts";
+import { type Bcrypt, bcryptExpression } from "./bcrypt.ts";
 
 const costMin = 4;
 const costMax = 31;
@@ -31,23 +33,11 @@ const waitingBytesMax = 16 << 20;
 const hashForm = /^\$2[aby]?\$\d\d\$[./0-9A-Za-z]{53}$/;
 const saltLength = 29;
 
-const program = `
-const { parentPort, workerData } = require("node:worker_threads");
-const text = workerData.text ?? require("node:fs").readFileSync(workerData.path, "utf8");
-const library = { exports: {} };
-new Function("module", "exports", "require", text)(library, library.exports, require);
-const { hashSync } = library.exports;
-parentPort.on("message", ({ password, salt }) => parentPort.postMessage(hashSync(password, salt)));
+const threadProgram = (): string => `
+const { parentPort } = require("node:worker_threads");
+const bcrypt = ${bcryptExpression()};
+parentPort.on("message", ({ password, salt }) => parentPort.postMessage(bcrypt(password, salt)));
 `;
-
-/** The source of bcryptjs as a CommonJS module, injected by the bundler. */
-declare const bundledBcrypt: string | undefined;
-
-/** The source text or path from which the thread loads bcryptjs. */
-function bcryptSource(): { text: string } | { path: string } {
-  if (typeof bundledBcrypt === "string") return { text: bundledBcrypt };
-  return { path: createRequire(import.meta.url).resolve("bcryptjs") };
-}
 
 interface Waiter {
   readonly bytes: number;
@@ -70,6 +60,7 @@ export class Passwords {
   /** Derives a salt for each name without a hash. That salt is stable, like the salt of a stored hash. */
   readonly #secret: Uint8Array;
   #worker: Worker | undefined;
+  #bcrypt: Bcrypt | undefined;
   #running: PendingHash | undefined;
   #waitingBytes = 0;
 
@@ -90,13 +81,14 @@ export class Passwords {
 
   /** @throws {EtcdError} `passwordTooLong`, `tooManyRequests`, `contextCanceled`, `stopped`. */
   async hash(password: string, caller?: PasswordCaller): Promise<string> {
-    if (Buffer.byteLength(password) > passwordBytesMax) throw new EtcdError("passwordTooLong");
+    if (encodeName(password).length > passwordBytesMax) throw new EtcdError("passwordTooLong");
     return this.#run(password, this.#salt(), caller);
   }
 
   /** Hashes on the calling thread. Only for entries from before etcd 3.5, which contain the plaintext password. */
   hashSync(password: string): string {
-    return hashSync(password, this.#salt());
+    this.#bcrypt ??= runInThisContext(bcryptExpression()) as Bcrypt;
+    return this.#bcrypt(bcryptInput(password), this.#salt());
   }
 
   /**
@@ -108,7 +100,7 @@ export class Passwords {
     const isHash = hash !== undefined && hashForm.test(hash);
     const salt = isHash
       ? hash.slice(0, saltLength)
-      : this.#salt(createHmac("sha256", this.#secret).update(name).digest());
+      : this.#salt(createHmac("sha256", this.#secret).update(encodeName(name)).digest());
     const actual = await this.#run(password, salt, caller);
     // The version letter is part of the salt, so both hashes have the same version.
     return isHash && hash.length === actual.length && timingSafeEqual(Buffer.from(hash), Buffer.from(actual));
@@ -127,8 +119,9 @@ export class Passwords {
   #run(password: string, salt: string, caller: PasswordCaller | undefined): Promise<string> {
     const bytes = caller?.requestBytes ?? password.length;
     if (this.#waitingBytes + bytes > waitingBytesMax) return Promise.reject(new EtcdError("tooManyRequests"));
-    const id = salt + password;
-    const pending = this.#pending.get(id) ?? { id, input: { password, salt }, waiters: new Set() };
+    const input = { password: bcryptInput(password), salt };
+    const id = salt + input.password;
+    const pending = this.#pending.get(id) ?? { id, input, waiters: new Set() };
     this.#pending.set(id, pending);
     return new Promise((resolve, reject) => {
       const waiter = { bytes, resolve, reject };
@@ -162,7 +155,7 @@ export class Passwords {
   }
 
   #start(): Worker {
-    const worker = new Worker(program, { eval: true, workerData: bcryptSource() });
+    const worker = new Worker(threadProgram(), { eval: true });
     worker.on("message", (hash: string) => this.#finishRunning(hash));
     worker.on("error", (error) => {
       this.#worker = undefined;
@@ -188,4 +181,9 @@ export class Passwords {
     }
     pending.waiters.clear();
   }
+}
+
+/** bcrypt ignores what follows its limit. */
+function bcryptInput(password: string): string {
+  return encodeName(password).toString("latin1", 0, passwordBytesMax);
 }

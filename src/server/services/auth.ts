@@ -260,7 +260,7 @@ export class AuthService {
       if (!(error instanceof EtcdError) || error.reason === "authNotEnabled") throw error;
       rejection = error;
     }
-    if (await passwords.matches(passwordText(password), stored, name, caller)) return;
+    if (await passwords.matches(password, stored, name, caller)) return;
     const log = platform.log.withCaller("server/services/auth.ts");
     // An unknown name may be a password that was typed into the wrong field.
     const user = stored !== undefined || rejection.reason === "noPasswordUser" ? name : "<unknown user>";
@@ -270,7 +270,7 @@ export class AuthService {
   }
 
   async #hash(request: { password: string; hashedPassword: string }, caller: PasswordCaller): Promise<void> {
-    const hash = await this.#context.member.passwords.hash(passwordText(request.password), caller);
+    const hash = await this.#context.member.passwords.hash(request.password, caller);
     request.hashedPassword = Buffer.from(hash).toString("base64");
     request.password = "";
   }
@@ -302,9 +302,4 @@ export class AuthService {
 
 function path(method: string): string {
   return `/etcdserverpb.Auth/${method}`;
-}
-
-/** bcrypt takes a string, in which invalid UTF-8 is replaced. */
-function passwordText(password: string): string {
-  return encodeName(password).toString();
 }
