@@ -41,6 +41,7 @@ export class ControlFrames {
         isServer ? [SettingId.maxConcurrentStreams, maxConcurrentStreams] : [SettingId.enablePush, 0],
         [SettingId.initialWindowSize, streamWindow],
         [SettingId.maxHeaderListSize, maxHeaderListSize],
+        ...(isServer ? [[SettingId.refusesOnlyUnprocessed, 1] as const] : []),
       ]),
     );
     const extra = connectionWindow - defaultWindowSize;

@@ -38,6 +38,11 @@ export const SettingId = {
   initialWindowSize: 0x4,
   maxFrameSize: 0x5,
   maxHeaderListSize: 0x6,
+  /**
+   * quorate's own. With the value 1, the server sends REFUSED_STREAM only for requests that it has not processed, which HAProxy does
+   * not ensure. Other peers ignore an unknown setting, and proxies do not forward it (RFC 9113 section 5.5).
+   */
+  refusesOnlyUnprocessed: 0xf071,
 } as const;
 
 /** Initial values, which apply until the peer's SETTINGS change them. */

@@ -18,6 +18,7 @@ export class PeerSettings {
   maxFrameSize = defaultMaxFrameSize;
   headerTableSize = defaultHeaderTableSize;
   maxConcurrentStreams = 0xffff_ffff;
+  refusesOnlyUnprocessed = false;
 
   /**
    * Applies the payload of a SETTINGS frame, `bytes[start, end)`.
@@ -58,6 +59,9 @@ export class PeerSettings {
         }
         // Larger frames than the output buffer holds would gain nothing.
         this.maxFrameSize = Math.min(value, sliceBytes);
+        break;
+      case SettingId.refusesOnlyUnprocessed:
+        this.refusesOnlyUnprocessed = value === 1;
         break;
       default: // MAX_HEADER_LIST_SIZE is advisory and the lists sent here are small; unknown settings are ignored.
     }
