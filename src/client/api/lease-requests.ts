@@ -53,9 +53,6 @@ export async function lookUpLease(
     id: request.ID,
     ttlSeconds: Number(grantedTTL),
     remainingSeconds: Math.max(0, Number(TTL)),
-    keys: keys
-      .filter((key) => keyspace.contains(key))
-      .sort((a, b) => Buffer.compare(a, b))
-      .map((key) => keyspace.decodeKey(key)),
+    keys: keyspace.decodeKeys(keys.filter((key) => keyspace.contains(key)).sort((a, b) => Buffer.compare(a, b))),
   };
 }

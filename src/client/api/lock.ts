@@ -177,7 +177,7 @@ class HeldLock implements Lock {
   readonly #lease: RenewedLease;
 
   constructor({ keyspace, lease, key, token }: Contender) {
-    this.key = keyspace.decodeKey(key);
+    [this.key] = keyspace.decodeKeys([key]);
     this.token = token;
     this.guard = withStoredKey({ key: this.key, createRevision: token }, key);
     this.#lease = lease;

@@ -163,14 +163,13 @@ function readEvent<T>(reader: WireReader, keyspace: Keyspace<T>, result: WatchRe
     version,
     lease,
   } as const;
-  result.events.push(
-    previous === undefined ? event : { ...event, previous: entryOf(decodeKeyValue(previous), keyspace) },
-  );
+  const whole = previous === undefined ? event : { ...event, previous: entryOf(decodeKeyValue(previous), keyspace) };
+  result.events.push(keyspace.guard(whole, key));
 }
 
 function entryOf<T>(pair: Entry<Uint8Array>, keyspace: Keyspace<T>): Entry<T> {
   const { key, value, createRevision, modRevision, version, lease } = pair;
-  return {
+  const entry = {
     key: keyspace.decodeKey(key),
     value: keyspace.decodeValue(value),
     createRevision,
@@ -178,6 +177,7 @@ function entryOf<T>(pair: Entry<Uint8Array>, keyspace: Keyspace<T>): Entry<T> {
     version,
     lease,
   };
+  return keyspace.guard(entry, key);
 }
 
 function readHeader(reader: WireReader, header: Header): void {
