@@ -34,6 +34,8 @@ export interface LinkOptions {
   readonly keepaliveTimeoutMs: number;
   /** Send keepalive pings even while no call is open. Default false. */
   readonly pingsWithoutCalls?: boolean;
+  /** Keeps a write from being repeated behind HAProxy; see `GrpcClientOptions`. Default false. */
+  readonly distrustsRefusals?: boolean;
   /** Message size limits; 0 = clientv3's defaults (2 MiB to send, 2 GiB to receive). */
   readonly maxSendBytes: number;
   readonly maxReceiveBytes: number;
@@ -182,7 +184,7 @@ export class Link {
       return;
     }
     const { clock, keepaliveTimeMs, keepaliveTimeoutMs, maxSendBytes, maxReceiveBytes } = this.#options;
-    const { pingsWithoutCalls = false, userAgent } = this.#options;
+    const { pingsWithoutCalls = false, distrustsRefusals = false, userAgent } = this.#options;
     const { createClient = (_, ...args) => new GrpcClient(...args) } = this.#options;
     const client = createClient(this.#endpoint, connection, {
       clock,
@@ -191,6 +193,7 @@ export class Link {
       keepaliveTimeMs,
       keepaliveTimeoutMs,
       pingsWithoutCalls,
+      distrustsRefusals,
       ...(userAgent === undefined ? {} : { userAgent }),
       ...(maxSendBytes > 0 ? { maxSendBytes } : {}),
       ...(maxReceiveBytes > 0 ? { maxReceiveBytes } : {}),

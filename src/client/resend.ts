@@ -2,7 +2,8 @@
  * gRPC's transparent retry: a call that is reported as not processed is sent again on the next usable connection. Such a failure
  * always retires its connection, so the wait for the next connection paces the attempts and enforces the caller's deadline.
  *
- * HAProxy in HTTP/2 mode also sends REFUSED_STREAM for a request that it has forwarded. A write is then repeated, as by grpc-go.
+ * HAProxy in HTTP/2 mode also sends REFUSED_STREAM for a request that it has forwarded. A write is then repeated, as by grpc-go,
+ * unless the link has `distrustsRefusals`.
  */
 import type { CallOptions, ClientStream, GrpcClient } from "../grpc/client.ts";
 import { GrpcError } from "../grpc/status.ts";

@@ -125,6 +125,22 @@ test("quorate/client delivers events to more watches than a connection takes", a
   await running.run(client.close());
 });
 
+test.each(retirements.flatMap((retirement) => [false, true].map((isForeign) => ({ retirement, isForeign }))))(
+  "quorate/client resends a write after $retirement only if that proves it unprocessed; from a proxy: $isForeign",
+  async ({ retirement, isForeign }) => {
+    const running = await startMember();
+    const { channel } = await startFront(running, { streamsMax: 8, retirement, isForeign });
+    const client = await running.run(openClient(running.platform, { endpoints: [...channel.endpoints] }));
+    const puts = await running.run(Promise.allSettled(Array.from({ length: 12 }, () => client.put("k", "v"))));
+    const errors = puts.flatMap((put) => (put.status === "rejected" ? [(put.reason as Error).name] : []));
+    const unknown = isForeign && retirement === "REFUSED_STREAM" ? 4 : 0;
+    expect(errors).toEqual(Array.from({ length: unknown }, () => "UnknownOutcomeError"));
+    const reads = await running.run(Promise.all(Array.from({ length: 12 }, () => client.get("k"))));
+    expect(new Set(reads.map((entry) => entry?.version))).toEqual(new Set([12 - unknown]));
+    await running.run(client.close());
+  },
+);
+
 test("a connection is retired with its last stream identifier, and closed after that stream", async () => {
   const { platform } = await startMember();
   const seen: Retirement[] = [];

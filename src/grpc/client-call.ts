@@ -37,6 +37,8 @@ export interface ClientCallEvents {
 }
 
 export class ClientCall extends Http2Stream implements MessageSink {
+  /** The peer has reset the stream with REFUSED_STREAM. */
+  isRefused = false;
   readonly #events: ClientCallEvents;
   readonly #reader: MessageReader;
   readonly #maxReceiveBytes: number;
@@ -189,6 +191,7 @@ export class ClientCall extends Http2Stream implements MessageSink {
   }
 
   onAborted(end: StreamEnd, code: ErrorCode): void {
+    this.isRefused = end !== "refused" && code === ErrorCode.refusedStream;
     this.#end(abortError(end, code));
   }
 

@@ -27,6 +27,12 @@ export interface GrpcClientOptions {
   readonly keepaliveTimeoutMs?: number;
   /** Also ping while no call is open, which servers may treat as abuse. Default false. */
   readonly pingsWithoutCalls?: boolean;
+  /**
+   * A unary call that ends with REFUSED_STREAM counts as unsent only if the peer is a quorate server. HAProxy in HTTP/2 mode also
+   * refuses a request that it has forwarded, if it loses the member before the response. GOAWAY is reliable there.
+   * Default false, as in grpc-go.
+   */
+  readonly distrustsRefusals?: boolean;
 }
 
 /** Custom request headers. Names are lowercase and values are byte strings. */
@@ -165,14 +171,15 @@ export class GrpcClient {
     reject: (error: GrpcError) => void,
   ): StartedCall {
     let response: Uint8Array | undefined;
+    let open: ClientCall | undefined;
     return this.#open(path, options, {
       holdWindow: false,
       events: {
         message(message) {
           response = message;
         },
-        ended(error) {
-          if (error !== undefined) reject(error);
+        ended: (error) => {
+          if (error !== undefined) reject(open?.isRefused === true ? this.#refusal(error) : error);
           else if (response === undefined) {
             const text = "cardinality violation: received no response message from non-server-streaming RPC";
             reject(new GrpcError(Code.Internal, text));
@@ -183,6 +190,7 @@ export class GrpcClient {
         },
       },
       opened: (call) => {
+        open = call;
         if (request.length > this.#maxSendBytes) call.abort(this.#tooLarge(request.length));
         else call.send(request, true);
       },
@@ -230,6 +238,11 @@ export class GrpcClient {
     const stream = new CallStream((size) => (size > this.#maxSendBytes ? this.#tooLarge(size) : undefined));
     this.#open(path, options, { holdWindow: true, events: stream, opened: (call) => stream.attach(call) });
     return stream;
+  }
+
+  #refusal(error: GrpcError): GrpcError {
+    const isTrusted = this.#options.distrustsRefusals !== true || this.#client.session.peer.refusesOnlyUnprocessed;
+    return isTrusted ? error : new GrpcError(error.code, error.message);
   }
 
   #tooLarge(size: number): GrpcError {

@@ -1,4 +1,4 @@
-/** What stands between a client and the members: nothing, a gRPC proxy, or a TCP load balancer. */
+/** What stands between a client and the members: nothing, a gRPC proxy, or a load balancer. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { methods } from "../../src/client/methods.ts";
@@ -44,6 +44,19 @@ export function tcpBalancer(haproxy: () => string): StartFront {
       writeFileSync(join(folder, "haproxy.cfg"), `${lines.join("\n")}\n`);
       return ["-db", "-f", join(folder, "haproxy.cfg")];
     });
+}
+
+/** HAProxy in HTTP/2 mode, in front of one port. */
+export function http2Balancer(haproxy: string, folder: string, port: number): Promise<Front> {
+  return launch(haproxy, (address) => {
+    const lines = [
+      "global\n  maxconn 1000\n  nbthread 1",
+      "defaults\n  mode http\n  timeout connect 5s\n  timeout client 10m\n  timeout server 10m\n  http-reuse always",
+      `listen etcd\n  bind ${address} proto h2\n  server member 127.0.0.1:${port} proto h2`,
+    ];
+    writeFileSync(join(folder, "haproxy.cfg"), `${lines.join("\n")}\n`);
+    return ["-db", "-f", join(folder, "haproxy.cfg")];
+  });
 }
 
 /** Starts again on another port if the process exits, as it does when its port has been taken. */

@@ -1,6 +1,6 @@
 /** A load balancer in front of a virtual member. Like nginx, it takes a limited number of streams on each connection. */
 import { ErrorCode } from "../../src/http2/error-code.ts";
-import { FrameType, maxStreamId } from "../../src/http2/frame.ts";
+import { FrameType, maxStreamId, SettingId } from "../../src/http2/frame.ts";
 import type { ChannelOptions } from "../../src/client/channel.ts";
 import type { Connection } from "../../src/platform/network.ts";
 import { connectionPair } from "./memory-connection.ts";
@@ -14,6 +14,8 @@ export interface FrontOptions {
   readonly retirement?: (typeof retirements)[number];
   /** Announced as SETTINGS_MAX_CONCURRENT_STREAMS. */
   readonly concurrentMax?: number;
+  /** Omits quorate's own setting, as a real proxy does. Otherwise the front passes for the member. */
+  readonly isForeign?: boolean;
 }
 
 export interface RetiringFront {
@@ -39,7 +41,7 @@ export function channelTo({ platform }: ServiceMember, port: number): ChannelOpt
 }
 
 function relay(client: Connection, member: Connection, options: FrontOptions, onClosed: () => void): void {
-  const { streamsMax, retirement = "GOAWAY", concurrentMax } = options;
+  const { streamsMax, retirement = "GOAWAY" } = options;
   const lastId = 2 * streamsMax - 1;
   const goAway = (id: number): void =>
     void client.write(frame(FrameType.goAway, 0, 0, [...uint32(id), ...uint32(ErrorCode.noError)]));
@@ -55,8 +57,8 @@ function relay(client: Connection, member: Connection, options: FrontOptions, on
     }
   });
   const fromMember = splitFrames(0, ({ type, flags, id, payload }) => {
-    const addsLimit = type === FrameType.settings && flags === 0 && concurrentMax !== undefined;
-    client.write(frame(type, flags, id, addsLimit ? [...payload, 0, 3, ...uint32(concurrentMax)] : payload));
+    const isSettings = type === FrameType.settings && flags === 0;
+    client.write(frame(type, flags, id, isSettings ? settingsOf(payload, options) : payload));
   });
   const close = (): void => {
     client.destroy();
@@ -64,6 +66,12 @@ function relay(client: Connection, member: Connection, options: FrontOptions, on
   };
   client.setHandlers({ data: fromClient, end: close, drained() {}, closed: () => (close(), onClosed()) });
   member.setHandlers({ data: fromMember, end: close, drained() {}, closed: close });
+}
+
+function settingsOf(payload: Uint8Array, { concurrentMax, isForeign }: FrontOptions): number[] {
+  const idAt = (index: number): number => Buffer.from(payload).readUint16BE(index - (index % 6));
+  const kept = payload.filter((_, index) => isForeign !== true || idAt(index) !== SettingId.refusesOnlyUnprocessed);
+  return [...kept, ...(concurrentMax === undefined ? [] : [0, 3, ...uint32(concurrentMax)])];
 }
 
 function splitFrames(skippedBytes: number, onFrame: (frame: Frame) => void): (chunk: Uint8Array) => void {

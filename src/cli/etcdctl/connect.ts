@@ -176,6 +176,8 @@ async function openClient(
     const client = new Client({
       ...options,
       explain: connectionSupport?.explainer(options.security),
+      // Only etcdctl must repeat what upstream's repeats.
+      distrustsRefusals: connectionSupport !== undefined,
       network: new NodeNetwork(),
       clock: new NodeClock(),
       random: jitterRandom,

@@ -19,7 +19,7 @@ export type ErrorCode =
   | "DataLoss"
   | "Unauthenticated";
 
-/** A failed request. Unless it is an {@link UnknownOutcomeError}, or HAProxy in HTTP/2 mode forwarded it, it changed nothing. */
+/** A failed request. Unless it is an {@link UnknownOutcomeError}, it changed nothing. */
 export class EtcdError extends Error {
   override readonly name: string = "EtcdError";
   readonly code: ErrorCode;

@@ -2,7 +2,7 @@
 import type { Platform } from "../../platform/platform.ts";
 import { parseEndpoint } from "../endpoint.ts";
 import { onAbort } from "./abort-listeners.ts";
-import { checkFields, checkOptions, optionNames, textOf } from "./arguments.ts";
+import { bytesOf, checkFields, checkOptions, optionNames, textOf } from "./arguments.ts";
 import { EtcdError } from "./errors.ts";
 import { compact, status } from "./maintenance.ts";
 import { namespaceOf } from "./namespace.ts";
@@ -22,6 +22,7 @@ const channelLimits = {
   // The member enforces `--max-request-bytes`.
   maxSendBytes: 0x7fff_ffff,
   maxReceiveBytes: 0,
+  distrustsRefusals: true,
 };
 
 export async function openClient(platform: ClientPlatform, options: ConnectOptions): Promise<Client> {
@@ -85,7 +86,11 @@ function authOf(auth: ConnectOptions["auth"]): ConnectOptions["auth"] {
   if (auth === undefined) return undefined;
   checkFields(auth, "auth", ["user", "password"]);
   if (typeof auth.password !== "string") throw new TypeError("auth.password must be a string");
-  return { user: textOf(auth.user, "auth.user"), password: auth.password };
+  const user = textOf(auth.user, "auth.user");
+  // Encoding would replace a lone surrogate, and so make different credentials equal.
+  bytesOf(user, "auth.user");
+  bytesOf(auth.password, "auth.password");
+  return { user, password: auth.password };
 }
 
 function endpointsOf({ endpoints, tls }: ConnectOptions): string[] {

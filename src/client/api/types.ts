@@ -38,6 +38,7 @@ export interface ConnectionEvent {
   readonly connections: number;
 }
 
+/** As a string, a `key` or `value` that is not valid UTF-8 throws a `TypeError` when it is read. `client.bytes` returns its bytes. */
 export interface Entry<T = string> {
   readonly key: T;
   readonly value: T;
@@ -172,10 +173,7 @@ export interface Watch<T = string> extends AsyncIterableIterator<WatchEvent<T>>,
   close(): void;
 }
 
-/**
- * Operations on keys, with results of type `T`. A write that fails with any error except `UnknownOutcomeError` was not applied.
- * Behind HAProxy in HTTP/2 mode that does not hold, and a write may be applied twice: use its TCP mode.
- */
+/** Operations on keys, with results of type `T`. A write that fails with any error except `UnknownOutcomeError` was not applied. */
 export interface KeyValueStore<T = string> {
   get(key: Data, options?: GetOptions): Promise<Entry<T> | undefined>;
   count(keys: Keys, options?: GetOptions): Promise<number>;
