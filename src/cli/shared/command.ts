@@ -40,6 +40,8 @@ export interface Command {
   readonly bareUsageLine?: boolean;
   /** Validates the positional arguments. @returns an error text, or undefined if they are valid. */
   readonly checkArguments?: (args: readonly string[], path: string) => string | undefined;
+  /** A positional argument may be `NAME:PASSWORD`, which must not stay in the process list. */
+  readonly takesCredentials?: boolean;
   /** Flags that must be given. */
   readonly requiredFlags?: readonly string[];
   /** The exit code for an unknown or invalid flag, if 1 has another meaning for this command. */

@@ -8,6 +8,7 @@ import { restoreHangupDisposition } from "./hangup.ts";
 import { messageOf } from "../../base/errors.ts";
 import { CommandFailure, ExitCode } from "./failure.ts";
 import { showAsProgram } from "../../platform/node/program-name.ts";
+import { redactCommandLine } from "./redact-command-line.ts";
 import { ignoreStraySignals } from "./stray-signals.ts";
 import { processTerminal, type Terminal } from "./terminal.ts";
 
@@ -18,7 +19,7 @@ export async function runProgram(program: Program, cleanUp: () => void): Promise
   exitOnSignalsAsPid1();
   const terminal = processTerminal();
   const args = processArguments();
-  showAsProgram();
+  showAsProgram((given, mask) => redactCommandLine(program.root, given, mask));
   const exitCode = await runCommandLine(program, args, terminal);
   terminal.progress?.stop();
   terminal.flush();

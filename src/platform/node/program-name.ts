@@ -1,24 +1,39 @@
 /**
- * Makes Linux list this process as `etcd ARGUMENTS` instead of `node etcd ARGUMENTS`. `pgrep -x`, `killall` and kube-bench
- * match /proc/PID/comm; `pidof` and security scanners split /proc/PID/cmdline at its NUL bytes.
+ * Makes Linux list this process as `etcd ARGUMENTS` instead of `node etcd ARGUMENTS`, and without secrets.
+ * `pgrep -x`, `killall` and kube-bench match /proc/PID/comm; `pidof` and security scanners split /proc/PID/cmdline at its NUL bytes.
  */
 import { closeSync, existsSync, openSync, readFileSync, readSync, writeFileSync, writeSync } from "node:fs";
 import { basename, delimiter, isAbsolute, resolve } from "node:path";
 import { isSea } from "node:sea";
+import { type Mask, redactArguments } from "../../base/redact.ts";
 
 /** `arg_start` is field 48 in proc_pid_stat(5); the fields after the command name begin with field 3. */
 const argStartIndex = 48 - 3;
 
-/** Afterwards /proc/self/cmdline ends in padding, so read the arguments from it first. */
-export function showAsProgram(): void {
-  if (process.platform !== "linux") return;
+/** Never longer than the secret, because the arguments have no space to grow. */
+const mask: Mask = (secret) => "x".repeat(Math.min(secret.length, 5));
+
+/**
+ * Afterwards /proc/self/cmdline is redacted and ends in padding, so read the arguments from it first.
+ *
+ * @param redact - for a program with secrets that {@link redactArguments} does not find.
+ */
+export function showAsProgram(redact: (args: readonly string[], mask: Mask) => string[] = redactArguments): void {
   const [, program, ...args] = process.argv;
   const name = basename(program);
+  const shown = redact(args, mask);
+  const hasSecret = shown.some((argument, index) => argument !== args[index]);
+  const setTitle = (): void => void (process.title = [...commandWords(program, name), ...shown].join(" "));
+  if (process.platform !== "linux") {
+    // On Windows the title is the console's, and the command line cannot be changed.
+    if (hasSecret && process.platform !== "win32") setTitle();
+    return;
+  }
   try {
-    if (!isSea()) removeInterpreter(name);
+    if (hasSecret || !isSea()) overwriteArguments(name, (given) => redact(given, mask));
   } catch {
     // Some sandboxes deny /proc/self/mem. A title cannot contain NUL bytes, but is enough for `ps` and `pidof`.
-    process.title = [...commandWords(program, name), ...args].join(" ");
+    setTitle();
   }
   try {
     // Single executables need this too: Node.js 24 names its thread "MainThread".
@@ -70,14 +85,15 @@ function parentUsesPath(script: string): boolean {
 }
 
 /** Overwrites the memory that the kernel serves as /proc/PID/cmdline. Node.js works on a copy of it. */
-function removeInterpreter(name: string): void {
+function overwriteArguments(name: string, redact: (args: readonly string[]) => string[]): void {
   const original = readFileSync("/proc/self/cmdline", "latin1");
-  const [script, ...given] = original.split("\0").slice(1 + process.execArgv.length, -1);
+  const [script, ...given] = original.split("\0").slice(isSea() ? 0 : 1 + process.execArgv.length, -1);
   // Without a path that `dropListedPath` removed.
-  const args = given.slice(given.length - (process.argv.length - 2));
+  const args = redact(given.slice(Math.max(0, given.length - (process.argv.length - 2))));
+  const command = isSea() ? [script] : commandWords(script, name);
   // The size is fixed, and the kernel ignores the separators unless the last byte is NUL.
   const replacement = Buffer.alloc(original.length);
-  replacement.write([...commandWords(script, name), ...args].join("\0"), 0, original.length - 1, "latin1");
+  replacement.write([...command, ...args].join("\0"), 0, original.length - 1, "latin1");
   const stat = readFileSync("/proc/self/stat", "latin1");
   const address = Number(stat.slice(stat.lastIndexOf(")") + 2).split(" ")[argStartIndex]);
   if (!Number.isSafeInteger(address) || address === 0) throw new Error("the address of the arguments is unknown");

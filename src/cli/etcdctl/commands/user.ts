@@ -20,6 +20,7 @@ export const userCommand: Command = {
       name: "add",
       synopsis: "<user name or user:password> [options]",
       summary: "Adds a new user",
+      takesCredentials: true,
       flags: [
         interactiveFlag("Read password from stdin instead of interactive terminal"),
         {
