@@ -35,14 +35,7 @@ export function printableError(error: unknown): string {
   return printableText(redactUrls(error instanceof ClientError ? error.description : messageOf(error)));
 }
 
-/** Control characters, which a terminal would interpret, need the `$'...'` form. */
-export function shellWord(text: string): string {
-  if (/^[\w@%+=:,./-]+$/.test(text)) return text;
-  if (!/\p{C}/u.test(text)) return `'${text.replaceAll("'", "'\\''")}'`;
-  const octal = (part: string): string =>
-    [...Buffer.from(part)].map((byte) => `\\${byte.toString(8).padStart(3, "0")}`).join("");
-  return `$'${text.replace(/[\p{C}'\\!]/gu, octal)}'`;
-}
+export { shellQuote as shellWord } from "../../base/shell-quote.ts";
 
 /** `m1`, `m1 and m2`, `m1, m2 and m3` */
 export function listNames(names: readonly string[]): string {

@@ -1,7 +1,7 @@
 /** Runs ssh and tar as child processes. */
 import { type ChildProcess, spawn } from "node:child_process";
 import type { SshOptions } from "./ssh-options.ts";
-import { shellQuote } from "../../base/shell-quote.ts";
+import { portableQuote } from "../../base/shell-quote.ts";
 
 /** The user's options come first and take precedence. */
 const sshOptions = ["-T", "-o", "ConnectTimeout=20", "-o", "ServerAliveInterval=15"];
@@ -19,7 +19,7 @@ export function startOnHost(
   args: readonly string[],
 ): Subprocess {
   const user = isSudo ? ["sudo", "-n"] : [];
-  const remote = [...user, "sh", "-c", script, "sh", ...args].map(shellQuote).join(" ");
+  const remote = [...user, "sh", "-c", script, "sh", ...args].map(portableQuote).join(" ");
   return new Subprocess(program, [...words, ...sshOptions, "--", host, remote], ["pipe", "pipe", "pipe"]);
 }
 
