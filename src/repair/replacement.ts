@@ -14,6 +14,7 @@
  * A learner does not count toward the quorum. The checks match those of `--strict-reconfig-check`, but their errors
  * name the members that are down.
  */
+import { printableText } from "../base/printable-text.ts";
 import { quorumSize } from "../base/quorum.ts";
 import { formatId } from "../membership/member.ts";
 import { addCommand } from "../membership/member-commands.ts";
@@ -120,7 +121,7 @@ export function afterStep(cluster: ClusterHealth, step: Step, { name, peerUrls }
 
 /** A member's display name. */
 export function nameOf({ name, id, peerUrls }: MemberHealth): string {
-  if (name !== "") return name;
+  if (name !== "") return printableText(name);
   return id === futureId ? `the member at ${peerUrls.join(",")}` : `${formatId(id)} (${peerUrls.join(",")})`;
 }
 

@@ -1,4 +1,5 @@
 /** The membership of the old cluster at the end of its Raft log, and the membership of the new cluster. */
+import { printableText } from "../../base/printable-text.ts";
 import { MemberTable } from "../../membership/member-table.ts";
 import { type ClusterMember, formatId } from "../../membership/member.ts";
 import { checkUrls } from "../../membership/peer-urls.ts";
@@ -51,7 +52,7 @@ export function chooseMembers(old: readonly ClusterMember[], initialCluster: str
       return { name, peerUrls: checkUrls(urls), clientUrls: member?.clientUrls ?? [], old: member };
     }
     if (member !== undefined) return { ...member, name, old: member };
-    const known = old.map(nameOf).join(", ");
+    const known = printableText(old.map(nameOf).join(", "));
     throw new Error(
       `${name} was not a member of this cluster (${known}): specify its peer URL too, ${name}=https://...`,
     );

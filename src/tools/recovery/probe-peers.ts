@@ -2,6 +2,7 @@
  * Probes the members of the old cluster. A quorum that is only partitioned from clients, or is electing a leader, must not
  * be recovered.
  */
+import { printableText } from "../../base/printable-text.ts";
 import { quorumSize } from "../../base/quorum.ts";
 import { asError } from "../../base/errors.ts";
 import type { ClusterMember } from "../../membership/member.ts";
@@ -95,7 +96,7 @@ export function refuseLiveQuorum(probes: readonly PeerProbe[]): string | undefin
 }
 
 function shownName({ member, state }: PeerProbe): string {
-  return `${nameOf(member)}${state === "unclear" ? " (unidentified)" : ""}`;
+  return `${printableText(nameOf(member))}${state === "unclear" ? " (unidentified)" : ""}`;
 }
 
 /**
