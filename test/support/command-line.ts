@@ -33,6 +33,7 @@ export async function runInProcess(
   const terminal: Terminal = {
     output: sinkOf(stdout),
     error: sinkOf(stderr),
+    control: sinkOf(stdout),
     readInput: () => input,
     lines: () => inputLines(chunksOf(input)),
     environment,

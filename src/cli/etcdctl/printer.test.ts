@@ -28,6 +28,7 @@ function printed<Kind extends ResponseKind>(
   const terminal: Terminal = {
     output: sink,
     error: sink,
+    control: sink,
     readInput: () => new Uint8Array(0),
     lines: () => {
       throw new Error("no input here");

@@ -8,6 +8,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, mkdirSync, mkdtempSync, openSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { terminalText } from "../../base/terminal-text.ts";
 import { createNodePlatform, createStderrLogger } from "../../platform/node/index.ts";
 import { commandOf } from "../../platform/node/own-program.ts";
 import { sleep } from "../../platform/sleep.ts";
@@ -159,7 +160,9 @@ async function runLocalCluster(options: Options, { flags, terminal }: Invocation
     exits.push(new Promise((resolve) => child.once("exit", resolve)));
     child.once("exit", (code) => {
       if (isStopping) return;
-      process.stderr.write(`quorate: ${member.name} exited with code ${code}; its log is ${member.logPath}\n`);
+      process.stderr.write(
+        terminalText(`quorate: ${member.name} exited with code ${code}; its log is ${member.logPath}\n`),
+      );
     });
   }
   const isReady = await waitUntilReady(members, running, () => isStopping);
@@ -169,7 +172,7 @@ async function runLocalCluster(options: Options, { flags, terminal }: Invocation
     throw new Error(`the cluster did not start; the server logs are in ${folder}`);
   }
   let exitCode: number = ExitCode.Success;
-  if (isReady) process.stdout.write(wantsJson(flags) ? clusterJson(members) : clusterText(members));
+  if (isReady) process.stdout.write(terminalText(wantsJson(flags) ? clusterJson(members) : clusterText(members)));
   if (options.console !== undefined && !isStopping) {
     const args = [`--endpoints=${endpointsOf(members)}`, `--allow-writes=${options.console.allowsWrites}`];
     const format = `--write-out=${flags.text("write-out")}`;

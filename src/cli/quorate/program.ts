@@ -58,6 +58,7 @@ export const program: Program = {
   version: etcdVersion,
   apiVersion,
   style: "plain",
+  escapesOutput: true,
   execute,
   connectionSupport: { detect: (invocation) => detectConnection(invocation, "/"), explainer: createExplainer },
 };

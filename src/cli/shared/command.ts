@@ -79,6 +79,8 @@ export interface Program {
    * twice. `summarized`: like `plain`, with the command's summary above the help.
    */
   readonly style: "sections" | "plain" | "summarized";
+  /** Escapes control characters in all output. etcd's programs do not, because scripts depend on their bytes. */
+  readonly escapesOutput?: boolean;
   /** Replaces cobra's help, errors and completion, which only etcd's programs must reproduce. */
   readonly execute?: (program: Program, args: readonly string[], terminal: Terminal) => Promise<void>;
   readonly connectionSupport?: ConnectionSupport;

@@ -2,6 +2,7 @@
 import { processArguments } from "./argument-bytes.ts";
 import type { Program } from "./command.ts";
 import { complete } from "./completion-command.ts";
+import { escapingTerminal } from "./escaping-terminal.ts";
 import { execute } from "./execute.ts";
 import { exitOnSignalsAsPid1 } from "./pid1.ts";
 import { restoreHangupDisposition } from "./hangup.ts";
@@ -29,7 +30,8 @@ export async function runProgram(program: Program, cleanUp: () => void): Promise
 }
 
 /** Prints any error to the terminal. @returns the exit code. */
-export async function runCommandLine(program: Program, args: readonly string[], terminal: Terminal): Promise<number> {
+export async function runCommandLine(program: Program, args: readonly string[], given: Terminal): Promise<number> {
+  const terminal = program.escapesOutput === true ? escapingTerminal(given) : given;
   try {
     if (program.execute !== undefined) {
       await program.execute(program, args, terminal);

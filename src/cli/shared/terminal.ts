@@ -18,6 +18,8 @@ export interface Sink {
 export interface Terminal {
   readonly output: Sink;
   readonly error: Sink;
+  /** Standard output for the program's own escape sequences, which `output` may escape. */
+  readonly control: Sink;
   /** All of standard input, to its end. @throws {Error} when it is longer than `bytesMax`. */
   readInput(bytesMax: number): Uint8Array;
   /** Reads lines of standard input asynchronously, so that signals and streams are still handled. */
@@ -66,6 +68,7 @@ export function processTerminal(): Terminal {
   return {
     progress,
     output,
+    control: output,
     error: {
       // Errors are unbuffered, and follow any output written before them.
       write(part) {

@@ -1,7 +1,6 @@
 /** `quorate backup base`: takes a base of the continuous backup now. */
 import { humanSize } from "../../../base/human-size.ts";
 import { printableText } from "../../../base/printable-text.ts";
-import { terminalText } from "../../../base/terminal-text.ts";
 import { ClientError } from "../../../client/client-error.ts";
 import { Code } from "../../../wire/errors.ts";
 import { openContext, request } from "../../etcdctl/connect.ts";
@@ -67,9 +66,7 @@ async function takeBase(invocation: Invocation): Promise<void> {
       `${JSON.stringify({ url, timeline, revision, size, recipients, ...(isDisputed && { isDisputed }) })}\n`,
     );
   const encryption = recipients.length === 0 ? "not encrypted" : `encrypted to ${recipients.join(", ")}`;
-  terminal.output.write(
-    `${terminalText(`Uploaded ${url} (revision ${revision}, ${humanSize(size)}, ${encryption})`)}\n`,
-  );
+  terminal.output.write(`Uploaded ${url} (revision ${revision}, ${humanSize(size)}, ${encryption})\n`);
   if (isDisputed) terminal.output.write("Disputed: the members' hashes differed, so this base may be corrupt\n");
 }
 

@@ -11,7 +11,6 @@ import {
 } from "../../../backup/repository/timeline-summary.ts";
 import { recordVerification } from "../../../backup/repository/verification.ts";
 import { messageOf } from "../../../base/errors.ts";
-import { terminalText } from "../../../base/terminal-text.ts";
 import { createNodePlatform } from "../../../platform/node/index.ts";
 import type { Platform } from "../../../platform/platform.ts";
 import { quiet } from "../../../platform/quiet-logger.ts";
@@ -51,7 +50,7 @@ export async function verifyRepository(url: string, { flags, terminal }: Invocat
       verifyAll(platform, repository, { path: join(scratch, "db"), isNewestOnly: flags.bool("newest"), print }),
     ),
   );
-  for (const key of disputed) terminal.error.write(`Warning: ${terminalText(describeDispute(key))}\n`);
+  for (const key of disputed) terminal.error.write(`Warning: ${describeDispute(key)}\n`);
   if (isJson) {
     const windows = timelines.flatMap(({ timeline, windows }) =>
       windows.map((window) => ({ timeline, ...window, from: pointJson(window.from), to: pointJson(window.to) })),
@@ -60,7 +59,7 @@ export async function verifyRepository(url: string, { flags, terminal }: Invocat
       `${JSON.stringify({ windows, snapshots, problems, ...(disputed.length > 0 && { disputed }) })}\n`,
     );
   }
-  if (problems.length > 0) throw new CommandFailure(ExitCode.Error, terminalText(problems.join("\n")));
+  if (problems.length > 0) throw new CommandFailure(ExitCode.Error, problems.join("\n"));
 }
 
 async function verifyAll(

@@ -1,6 +1,5 @@
 /** Reads and prints the keys of `quorate get`, one at a time. */
 import { emptyBytes } from "../../../base/bytes.ts";
-import { terminalText } from "../../../base/terminal-text.ts";
 import { ClusterHistory } from "../../../tools/history/cluster-history.ts";
 import { type History, type KeyRange, prefixRange } from "../../../tools/history/history.ts";
 import { jsonText } from "../../../tools/kubernetes/json.ts";
@@ -64,5 +63,5 @@ function valueText(kv: KeyValue, { label, kind, text, isMasked, problem }: Value
     ...(isMasked ? ["Masked; --show-secrets reveals it."] : []),
   ];
   const head = comments.map((comment) => `# ${comment.replaceAll("\n", " ")}\n`).join("");
-  return terminalText(head + text + (text === "" || text.endsWith("\n") ? "" : "\n"));
+  return head + text + (text === "" || text.endsWith("\n") ? "" : "\n");
 }

@@ -2,7 +2,6 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { terminalText } from "../../../base/terminal-text.ts";
 import type { ClusterHistory } from "../../../tools/history/cluster-history.ts";
 import type { KeyRange } from "../../../tools/history/history.ts";
 import { RepositoryArchive } from "../../../tools/history/repository-archive.ts";
@@ -32,7 +31,7 @@ export async function withArchive<Result>(
   const platform = createNodePlatform({ log: mute });
   return withRepository(flags.text("from"), flags, platform, async (repository) => {
     const directory = mkdtempSync(join(tmpdir(), "quorate-history-"));
-    const report = (message: string): void => terminal.error.write(`${terminalText(message)}\n`);
+    const report = (message: string): void => terminal.error.write(`${message}\n`);
     const archive = new RepositoryArchive({
       platform,
       repository: { ...repository, clusterId },

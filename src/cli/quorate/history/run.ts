@@ -1,6 +1,5 @@
 /** Reads and prints the versions of `quorate history`. */
 import { emptyBytes } from "../../../base/bytes.ts";
-import { terminalText } from "../../../base/terminal-text.ts";
 import { ClusterHistory } from "../../../tools/history/cluster-history.ts";
 import {
   extendKeyHistory,
@@ -62,7 +61,7 @@ export async function runHistory(invocation: Invocation): Promise<void> {
       ...described.map(({ fields, text }) => ({ at: fields.revision, text })),
       ...gaps.map((gap) => ({ at: gap.from, text: describeGap(gap, isLatest(gap)) })),
     ].sort((a, b) => Number(b.at - a.at));
-    terminal.output.write(terminalText([...entries.map(({ text }) => text), ...footer(history, limit)].join("\n")));
+    terminal.output.write([...entries.map(({ text }) => text), ...footer(history, limit)].join("\n"));
   }
   if (versions.length === 0) {
     const since = compactRevision > 0n ? ` since revision ${compactRevision}, where history begins` : "";

@@ -1,6 +1,5 @@
 /** `quorate member`: membership changes that take several steps. */
 import { messageOf } from "../../../base/errors.ts";
-import { terminalText } from "../../../base/terminal-text.ts";
 import { parseUrlsMap } from "../../../membership/peer-urls.ts";
 import { NodeClock } from "../../../platform/node/clock.ts";
 import type { ClusterAccess } from "../../../repair/cluster-health.ts";
@@ -122,7 +121,7 @@ async function run(invocation: Invocation, replacement: Replacement): Promise<vo
       readStartFlags: (voters) => readStartFlags(access, voters),
       replacement,
       print(line) {
-        (isJson ? terminal.error : terminal.output).write(`${terminalText(line)}\n`);
+        (isJson ? terminal.error : terminal.output).write(`${line}\n`);
         terminal.flush();
       },
       async onPlan(plan) {

@@ -4,6 +4,7 @@
  */
 import { hostname } from "node:os";
 import { join, resolve } from "node:path";
+import { printableText } from "../../../base/printable-text.ts";
 import { messageOf } from "../../../base/errors.ts";
 import { formatId } from "../../../membership/member.ts";
 import { createNodePlatform } from "../../../platform/node/index.ts";
@@ -178,7 +179,7 @@ async function recoverFrom(platform: Platform, flags: FlagSet, terminal: Termina
     async () => {
       const identities = identitiesOf(flags);
       const onProgress = (step: string): void =>
-        session.isJson ? printIfWarning(terminal, step) : print(session, `${step}\n`);
+        session.isJson ? printIfWarning(terminal, step) : print(session, `${printableText(step)}\n`);
       const fetchLatest = async (url: string, directory: string): Promise<FetchedSource> =>
         fetchRepository(platform, await openRepository(url, flags, platform), { directory, onProgress });
       const fetched = await fetchSources(
@@ -281,7 +282,7 @@ interface Session {
 
 /** Machine-readable output omits the progress, but a warning about a source must still be seen. */
 function printIfWarning(terminal: Terminal, step: string): void {
-  if (step.startsWith("warning: ")) terminal.error.write(`${step}\n`);
+  if (step.startsWith("warning: ")) terminal.error.write(`${printableText(step)}\n`);
 }
 
 /** Prints text output and flushes it immediately, because the next step may take long. */
@@ -315,7 +316,7 @@ async function recover(platform: Platform, options: RecoveryOptions, session: Se
       printJson(false);
       return print(session, "Nothing was changed.\n");
     }
-    const onProgress = (step: string): void => print(session, `${step}\n`);
+    const onProgress = (step: string): void => print(session, `${printableText(step)}\n`);
     await executeRecovery({ platform, adopt: adopterFor(platform.disk, options), onProgress }, prepared, work);
     printJson(true);
     print(

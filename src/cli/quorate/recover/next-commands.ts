@@ -1,6 +1,7 @@
 /** The commands that the operator runs on each machine after a recovery. */
 import { isIP } from "node:net";
 import { join } from "node:path";
+import { printableText } from "../../../base/printable-text.ts";
 import { Url } from "../../../base/url.ts";
 import { previousWalName, previousMemberName, type NewMember, type Plan } from "../../../tools/recovery/plan.ts";
 import { defaultSshOptions } from "../../../tools/recovery/ssh-options.ts";
@@ -118,5 +119,5 @@ export function describeNext(plan: Plan, tlsFlags: readonly string[] | undefined
     lines.push(`  ${isInPlace ? join(dataDir, previousMemberName(plan)) : dataDir}`);
     if (walDir !== undefined) lines.push(`  ${join(walDir, previousWalName(plan))}`);
   }
-  return `${lines.join("\n")}\n`;
+  return `${lines.map(printableText).join("\n")}\n`;
 }

@@ -2,6 +2,7 @@
  * The text report that is printed before anything is changed: each source, the writes that it would lose on its own,
  * and the plan.
  */
+import { printableText } from "../../../base/printable-text.ts";
 import { formatDuration } from "../../../base/duration.ts";
 import { type ClusterMember, formatId } from "../../../membership/member.ts";
 import type { SourceComparison } from "../../../tools/recovery/compare-sources.ts";
@@ -35,7 +36,7 @@ export function describeDisks({ clusterId, members, selection, nowMs, probes }: 
     const advice = state === "other" ? "" : ": stop it permanently. Until then it serves stale reads";
     lines.push(`${nameOf(member)} (${member.peerUrls.join(", ")}) ${descriptions[state]}${advice}.`);
   }
-  return `${lines.join("\n")}\n`;
+  return `${lines.map(printableText).join("\n")}\n`;
 }
 
 function describeMember(member: ClusterMember): string {
@@ -126,5 +127,5 @@ export function describePlan(
       "  To keep it, specify a directory on another disk with --to.",
     );
   }
-  return `${lines.join("\n")}\n`;
+  return `${lines.map(printableText).join("\n")}\n`;
 }

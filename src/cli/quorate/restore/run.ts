@@ -1,7 +1,6 @@
 /** Reads the flags of `quorate restore`, prints the plan and runs it. */
 import { formatTime } from "../../../backup/repository/repository.ts";
 import { messageOf } from "../../../base/errors.ts";
-import { terminalText } from "../../../base/terminal-text.ts";
 import { parseUserTime, type UserTime } from "../../../base/user-time.ts";
 import { checkUrls, parseUrlsMap } from "../../../membership/peer-urls.ts";
 import { createNodePlatform } from "../../../platform/node/index.ts";
@@ -31,7 +30,7 @@ export async function runRestore(invocation: Invocation): Promise<void> {
     await restore(platform, invocation);
   } catch (error) {
     if (error instanceof CommandFailure) throw error;
-    throw new CommandFailure(ExitCode.Error, terminalText(messageOf(error)), { cause: error });
+    throw new CommandFailure(ExitCode.Error, messageOf(error), { cause: error });
   }
 }
 
@@ -54,7 +53,7 @@ async function restore(platform: Platform, { flags, terminal }: Invocation): Pro
     terminal.flush();
     const onWarning = (message: string): void => {
       warnings.push(message);
-      terminal.error.write(`Warning: ${terminalText(message)}\n`);
+      terminal.error.write(`Warning: ${message}\n`);
     };
     for (const warning of plan.warnings) onWarning(warning);
     const onProgress = progressPrinter(terminal.error, platform.clock);

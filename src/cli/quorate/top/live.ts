@@ -38,7 +38,11 @@ export async function showLive(report: LoadReport, options: LiveOptions): Promis
     const size = { columns: stdout.columns || 80, rows: stdout.rows || 24 };
     const all = report.disks === undefined ? overview : sampledOverview;
     const lines = screenLines(report, { views: view === undefined ? all : [view], order }, footer, size);
-    terminal.output.write(`${home}${lines.map((line) => clearLine + line).join("\r\n")}${clearBelow}`);
+    for (const [index, line] of lines.entries()) {
+      terminal.control.write((index === 0 ? home : "\r\n") + clearLine);
+      terminal.output.write(line);
+    }
+    terminal.control.write(clearBelow);
     terminal.flush();
   };
   const onKeys = (keys: Buffer): void => {
@@ -64,7 +68,7 @@ export async function showLive(report: LoadReport, options: LiveOptions): Promis
       if (!quit.signal.aborted) report = await load(order);
     }
   };
-  terminal.output.write(enterScreen);
+  terminal.control.write(enterScreen);
   stdout.on("resize", draw);
   if (stdin.isTTY) stdin.setRawMode(true).on("data", onKeys);
   try {
@@ -74,7 +78,7 @@ export async function showLive(report: LoadReport, options: LiveOptions): Promis
     pause.abort();
     stdout.off("resize", draw);
     if (stdin.isTTY) stdin.off("data", onKeys).setRawMode(false).pause();
-    terminal.output.write(leaveScreen);
+    terminal.control.write(leaveScreen);
     terminal.flush();
   }
 }

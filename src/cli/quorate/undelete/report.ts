@@ -1,5 +1,4 @@
 /** The plan and the outcome of an undelete, as text. */
-import { terminalText } from "../../../base/terminal-text.ts";
 import type { Deletion } from "../../../tools/undelete/deletions.ts";
 import type { Skipped, SkipReason } from "../../../tools/undelete/plan.ts";
 import { keyBytes } from "../../../tools/undelete/scope.ts";
@@ -65,7 +64,7 @@ export function oversizedError({ skipped }: Outcome): string | undefined {
 
 function sectionsText(sections: readonly (readonly string[])[]): string {
   const texts = sections.map((lines) => lines.map((line) => `${line.replaceAll("\n", " ")}\n`).join(""));
-  return terminalText(texts.filter((text) => text !== "").join("\n"));
+  return texts.filter((text) => text !== "").join("\n");
 }
 
 function sourceLine({ scope, choice: { revision, deletion }, isFromRepository }: Proposal): string {

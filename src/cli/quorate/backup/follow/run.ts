@@ -9,6 +9,7 @@ import { timelinesFolder } from "../../../../backup/repository/keys.ts";
 import type { RepositoryLocation } from "../../../../backup/store/location.ts";
 import { isPermanent, StoreError } from "../../../../backup/store/object-store.ts";
 import { openStore } from "../../../../backup/store/open-store.ts";
+import { terminalText } from "../../../../base/terminal-text.ts";
 import type { DirectoryLock } from "../../../../platform/disk.ts";
 import { cgroupMemoryLimit } from "../../../../platform/node/cgroup.ts";
 import { createNodePlatform, createStderrLogger } from "../../../../platform/node/index.ts";
@@ -25,7 +26,9 @@ export async function runFollower(invocation: Invocation): Promise<void> {
   if (args.length > 0) throw badArguments("backup follow takes no arguments");
   const { address, ...options } = followSettings(flags);
   const { settings, walDir, workDir } = options;
-  const platform = createNodePlatform({ log: createStderrLogger("info") });
+  // Not through the terminal, whose writes block and end the process at a closed pipe.
+  const log = createStderrLogger("info", (line) => void process.stderr.write(terminalText(line)));
+  const platform = createNodePlatform({ log });
   // A wrong directory is reported even if the endpoint is wrong too.
   await request(Promise.resolve().then(() => ownerOfWal(platform.disk, walDir)));
   const context = await openContext(invocation, { isQuiet: true, userAgent: "quorate-backup-follow" });
