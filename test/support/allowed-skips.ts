@@ -43,6 +43,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
       "test/ci/map.test.ts",
       "test/ci/run.test.ts",
       "test/ci/workflows.test.ts",
+      "test/commands/process-list.test.ts",
       "test/installation/release.test.ts",
       "test/live-memory/defragmentation.test.ts",
       "test/process/installer-scripts.test.ts",
@@ -92,6 +93,12 @@ export const allowedSkips: readonly AllowedSkip[] = [
     applies: cannotDropRoot,
     files: ["test/connection/detection.test.ts"],
     names: /asks for sudo/,
+  },
+  {
+    reason: "only Node.js 26 and later build single executables",
+    applies: () => Number.parseInt(process.versions.node) < 26,
+    files: ["test/commands/process-list.test.ts"],
+    names: /of single executables/,
   },
   without("openssl", "version", [
     "src/platform/node/network-tls.integration.test.ts",
