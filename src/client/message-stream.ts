@@ -1,4 +1,6 @@
 /** Wraps a stream of bytes as a stream of typed messages, whose errors are {@link ClientError}s. */
+import { BinaryWriter } from "@bufbuild/protobuf/wire";
+import { bytesOf } from "../base/escaped-bytes.ts";
 import type { ClientStream } from "../grpc/client.ts";
 import type { MessageFns } from "../wire/gen/etcdserverpb/rpc.ts";
 import { clientError } from "./client-error.ts";
@@ -14,9 +16,10 @@ export interface MessageStream<Request, Response> extends AsyncIterable<Response
   cancel(): void;
 }
 
+/** A string keeps its escaped bytes, so that names and passwords that are not UTF-8 stay distinct. */
 export function encodeFields<Message>(type: MessageFns<Message>, fields: Fields<Message>): Uint8Array {
   const message: Message = { ...type.create(), ...fields };
-  return type.encode(message).finish();
+  return type.encode(message, new BinaryWriter(bytesOf)).finish();
 }
 
 /** @param hasDeadline - the client set a deadline, so DeadlineExceeded is reported as `context deadline exceeded`. */

@@ -1,6 +1,6 @@
 /** Splits a line of `txn` or of an interactive `watch` into words: `"..."` with Go's escapes, `'...'` verbatim. */
 import { isOpeningQuote, oddCharacterHint } from "../../base/odd-characters.ts";
-import { textOf } from "../shared/argument-bytes.ts";
+import { textOf } from "../../base/escaped-bytes.ts";
 import { CommandFailure, ExitCode } from "../shared/failure.ts";
 import { unquotePrefix } from "../shared/go-quote.ts";
 

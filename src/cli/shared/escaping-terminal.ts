@@ -3,7 +3,7 @@
  * A name that must stay on one line still needs `printableText`.
  */
 import { terminalText } from "../../base/terminal-text.ts";
-import { textOf } from "./argument-bytes.ts";
+import { textOf } from "../../base/escaped-bytes.ts";
 import type { Sink, Terminal } from "./terminal.ts";
 
 export function escapingTerminal(terminal: Terminal): Terminal {

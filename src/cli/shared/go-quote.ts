@@ -43,7 +43,7 @@ export function unquotePrefix(text: string): { value: Uint8Array; length: number
   return undefined;
 }
 
-/** A byte that is not valid UTF-8 is represented as U+DC00 + byte (argument-bytes.ts). */
+/** A byte that is not valid UTF-8 is represented as U+DC00 + byte (base/escaped-bytes.ts). */
 function bytesOfRune(rune: string): Uint8Array {
   const code = rune.codePointAt(0) ?? 0;
   return code >= 0xdc80 && code <= 0xdcff ? Uint8Array.of(code - 0xdc00) : Buffer.from(rune, "utf8");

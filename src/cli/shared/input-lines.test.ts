@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { bytesOf } from "./argument-bytes.ts";
+import { bytesOf } from "../../base/escaped-bytes.ts";
 import { inputLines } from "./input-lines.ts";
 
 /** @param chunkBytes - the size of the chunks in which the bytes arrive. */

@@ -1,9 +1,9 @@
 /**
  * Reads standard input line by line, from a terminal or a file. The text may be UTF-8 or UTF-16, with or without a
- * byte-order mark. Keys and values may be binary, so invalid bytes in UTF-8 input are preserved (argument-bytes.ts).
+ * byte-order mark. Keys and values may be binary, so invalid bytes in UTF-8 input are preserved (base/escaped-bytes.ts).
  */
 import { detectEncoding } from "../../base/user-text.ts";
-import { textOf } from "./argument-bytes.ts";
+import { textOf } from "../../base/escaped-bytes.ts";
 
 /** A line without its newline; `complete` is false for a last line that has no newline. */
 export interface InputLine {

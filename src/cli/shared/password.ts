@@ -1,6 +1,7 @@
 /** Prompts for a password on stdout and reads it from stdin without echo. */
 import { readSync } from "node:fs";
 import { isatty } from "node:tty";
+import { textOf } from "../../base/escaped-bytes.ts";
 import { decodeUserText, detectEncoding } from "../../base/user-text.ts";
 import { exitBySignal } from "./pid1.ts";
 import type { Terminal } from "./terminal.ts";
@@ -58,11 +59,8 @@ function readFromPipe(prompt: string, terminal: Terminal): string {
 async function readThroughShell(prompt: string): Promise<string | undefined> {
   if (process.platform === "win32") return undefined;
   const { spawnSync } = await import("node:child_process");
-  const shell = spawnSync("sh", ["-c", readHiddenScript, prompt], {
-    stdio: ["inherit", "pipe", "ignore", 1],
-    encoding: "utf8",
-  });
-  return shell.error === undefined ? shell.stdout : undefined;
+  const shell = spawnSync("sh", ["-c", readHiddenScript, prompt], { stdio: ["inherit", "pipe", "ignore", 1] });
+  return shell.error === undefined ? textOf(shell.stdout) : undefined;
 }
 
 /** readline puts the terminal in raw mode, and without an output stream it echoes nothing. */

@@ -6,6 +6,7 @@ import { fstatSync, readSync } from "node:fs";
 import { isatty } from "node:tty";
 import { emptyBytes } from "../../base/bytes.ts";
 import { FileTooLargeError } from "../../base/file-limits.ts";
+import { processEnvironment } from "./argument-bytes.ts";
 import { observeStandardWrites, writeStandard, writeUnobserved } from "./standard-streams.ts";
 import { type InputLine, inputLines } from "./input-lines.ts";
 import { Progress } from "./progress.ts";
@@ -79,7 +80,7 @@ export function processTerminal(): Terminal {
     },
     readInput: (bytesMax) => readDescriptor(0, bytesMax),
     lines: () => (progress === undefined ? inputLines(process.stdin) : linesEndingPrompts(progress)),
-    environment: process.env,
+    environment: processEnvironment(),
     flush() {
       output.flush();
       error.flush();

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { bytesOf, textOf } from "./argument-bytes.ts";
+import { bytesOf, textOf } from "../../base/escaped-bytes.ts";
 import { writeGoJson } from "./go-json.ts";
 import { parseInt64, parseUint64 } from "./go-number.ts";
 import { quoteBytes } from "../../base/quote.ts";

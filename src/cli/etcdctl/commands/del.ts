@@ -1,7 +1,7 @@
 /** `etcdctl del`. */
 import { methods } from "../../../client/methods.ts";
 import type { DeleteRangeRequest } from "../../../wire/gen/etcdserverpb/rpc.ts";
-import { bytesOf } from "../../shared/argument-bytes.ts";
+import { bytesOf } from "../../../base/escaped-bytes.ts";
 import type { Command } from "../../shared/command.ts";
 import { badArguments } from "../../shared/failure.ts";
 import type { FlagSet } from "../../shared/flags.ts";

@@ -1,7 +1,7 @@
 /** `etcdctl elect`: campaigns in an election, or observes it with `--listen`. */
 import { Election, Session, sessionTtlSeconds } from "../../../client/tools/concurrency.ts";
 import { methods } from "../../../client/methods.ts";
-import { bytesOf } from "../../shared/argument-bytes.ts";
+import { bytesOf } from "../../../base/escaped-bytes.ts";
 import type { Command } from "../../shared/command.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
 import { openContext, request } from "../connect.ts";

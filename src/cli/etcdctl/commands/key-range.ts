@@ -1,6 +1,6 @@
 /** Keys and ranges from arguments and the flags `--prefix` and `--from-key`, as `get` and `del` take them. */
 import { prefixEnd } from "../../../base/bytes.ts";
-import { bytesOf } from "../../shared/argument-bytes.ts";
+import { bytesOf } from "../../../base/escaped-bytes.ts";
 import { badArguments } from "../../shared/failure.ts";
 import type { FlagSet } from "../../shared/flags.ts";
 

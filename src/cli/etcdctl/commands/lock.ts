@@ -1,7 +1,7 @@
 /** `etcdctl lock`: holds a lock until a signal, or as long as a command runs. */
 import { Mutex, Session, sessionTtlSeconds } from "../../../client/tools/concurrency.ts";
 import { methods } from "../../../client/methods.ts";
-import { bytesOf, textOf } from "../../shared/argument-bytes.ts";
+import { bytesOf, textOf } from "../../../base/escaped-bytes.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
 import { inheritingHangup } from "../../shared/hangup.ts";

@@ -1,6 +1,6 @@
 /** `etcdctl make-mirror`. */
 import type { Command } from "../../shared/command.ts";
-import { bytesOf } from "../../shared/argument-bytes.ts";
+import { bytesOf } from "../../../base/escaped-bytes.ts";
 import { badArguments } from "../../shared/failure.ts";
 import { connectDestination, openContext, request } from "../connect.ts";
 import { mirror } from "../mirror.ts";

@@ -3,7 +3,7 @@ import { fileBytesMax } from "../../../base/file-limits.ts";
 import { messageOf } from "../../../base/errors.ts";
 import { methods } from "../../../client/methods.ts";
 import type { PutRequest } from "../../../wire/gen/etcdserverpb/rpc.ts";
-import { bytesOf } from "../../shared/argument-bytes.ts";
+import { bytesOf } from "../../../base/escaped-bytes.ts";
 import type { Command } from "../../shared/command.ts";
 import { badArguments } from "../../shared/failure.ts";
 import type { FlagSet } from "../../shared/flags.ts";

@@ -2,7 +2,7 @@
 import { prefixEnd } from "../../../base/bytes.ts";
 import { methods } from "../../../client/methods.ts";
 import { Permission_Type as PermissionType } from "../../../wire/gen/authpb/auth.ts";
-import { bytesOf } from "../../shared/argument-bytes.ts";
+import { bytesOf } from "../../../base/escaped-bytes.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
 import { badArguments } from "../../shared/failure.ts";
 import type { FlagSet, FlagSpec } from "../../shared/flags.ts";

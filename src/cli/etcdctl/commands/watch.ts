@@ -8,7 +8,7 @@ import type { ClientError } from "../../../client/client-error.ts";
 import { Watches } from "../../../client/tools/watches.ts";
 import type { WatchCreateRequest, WatchResponse } from "../../../wire/gen/etcdserverpb/rpc.ts";
 import { Event_EventType, type Event } from "../../../wire/gen/mvccpb/kv.ts";
-import { bytesOf } from "../../shared/argument-bytes.ts";
+import { bytesOf } from "../../../base/escaped-bytes.ts";
 import { flagsOf, type Command, type Invocation } from "../../shared/command.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
 import { FlagError, FlagSet, HelpRequested } from "../../shared/flags.ts";

@@ -6,7 +6,7 @@ import { jsonText } from "../../../tools/kubernetes/json.ts";
 import { type ValueView, viewValue } from "../../../tools/kubernetes/view.ts";
 import type { KeyValue } from "../../../wire/gen/mvccpb/kv.ts";
 import { openContext } from "../../etcdctl/connect.ts";
-import { bytesOf } from "../../shared/argument-bytes.ts";
+import { bytesOf } from "../../../base/escaped-bytes.ts";
 import type { Invocation } from "../../shared/command.ts";
 import { badArguments } from "../../shared/failure.ts";
 import { openSnapshotFile } from "./snapshot-file.ts";

@@ -12,7 +12,7 @@ import { diffValues, formatDiff } from "../../../tools/kubernetes/diff.ts";
 import { jsonText } from "../../../tools/kubernetes/json.ts";
 import { type ViewOptions, viewValue } from "../../../tools/kubernetes/view.ts";
 import { openContext } from "../../etcdctl/connect.ts";
-import { bytesOf } from "../../shared/argument-bytes.ts";
+import { bytesOf } from "../../../base/escaped-bytes.ts";
 import type { Invocation } from "../../shared/command.ts";
 import { badArguments } from "../../shared/failure.ts";
 import { keyFields, shownKey, viewOptions, wantsJson } from "../get/value-flags.ts";

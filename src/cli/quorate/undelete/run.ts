@@ -19,7 +19,7 @@ import {
 } from "../../../tools/undelete/scope.ts";
 import { carryOut, propose, type Selection, selectKeys } from "../../../tools/undelete/undelete.ts";
 import { openContext } from "../../etcdctl/connect.ts";
-import { bytesOf } from "../../shared/argument-bytes.ts";
+import { bytesOf } from "../../../base/escaped-bytes.ts";
 import type { Invocation } from "../../shared/command.ts";
 import { badArguments } from "../../shared/failure.ts";
 import { temporaryFilesIn } from "../../shared/snapshot-database.ts";
