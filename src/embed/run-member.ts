@@ -106,8 +106,11 @@ async function runOnce(options: RunOptions): Promise<RunningMember | undefined> 
   const { platform, onRemoved } = options;
   let audit: AuditLog | undefined;
   let autoJoin: AutoJoin | undefined;
+  let dataDir: Member["dataDir"] | undefined;
+  /** Auto-join records a removal in the data directory, which a suspended member must not change. */
+  const recorder = (): AutoJoin | undefined => (dataDir?.problem === "displaced" ? undefined : autoJoin);
   const onFatal = (error: Error): void => {
-    autoJoin?.noteFailed(error);
+    recorder()?.noteFailed(error);
     audit?.abandon();
     options.onFatal(error);
   };
@@ -172,12 +175,13 @@ async function runOnce(options: RunOptions): Promise<RunningMember | undefined> 
     }
     const member = await startOrRepair(config, values, platform, autoJoin);
     teardown.add({ abandon: () => void member.passwords.close() });
+    ({ dataDir } = member);
     member.lifecycle.onFatal = onFatal;
     let wasRunning = false;
     member.lifecycle.whenRemovalKnown(() => {
       // A member that was removed while it was down never hears from a leader.
       wasRunning = isServing || member.raft.leaderId !== 0n;
-      autoJoin?.noteRemoved(wasRunning);
+      recorder()?.noteRemoved(wasRunning);
     });
     member.lifecycle.onRemoved = () => {
       if (autoJoin === undefined || wasRunning || isServing) onRemoved();

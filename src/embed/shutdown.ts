@@ -54,6 +54,8 @@ export async function shutDown(context: ShutdownContext): Promise<void> {
   await member.stop();
   servers.destroy();
   log.info("closed etcd server", fields);
+  // The files in the directory may be another process's.
+  if (member.dataDir.problem === "displaced") return;
   verifyPersistedState({ disk: platform.disk, log, dataDir, walDir: member.config.walDir });
 }
 

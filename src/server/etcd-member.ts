@@ -3,6 +3,8 @@
  *
  *     start   state (leases, store, alarms) ► Raft, peers ► replay ► leader ► publish own attributes ► ready
  *     stop    transfer leadership ► reject new requests ► drain pending proposals ► peers, Raft, WAL ► backend
+ *
+ * A member whose files may belong to another process closes them without writing; see background/data-dir-monitor.ts.
  */
 import { type AlarmStore, AlarmType } from "../alarm/alarm-store.ts";
 import type { AuthStore } from "../auth/auth-store.ts";
@@ -449,7 +451,8 @@ export class EtcdMember implements Member {
     return this.#leadership.onChange(callback);
   }
 
-  transferLeadership(): Promise<void> {
+  async transferLeadership(): Promise<void> {
+    await this.#background.dataDir.checkBeforeStop();
     const { term } = this.raft;
     // Try once per term; a failed transfer is not retried.
     if (this.#shutdownTransfer?.term !== term) {
@@ -472,6 +475,7 @@ export class EtcdMember implements Member {
       await this.#consensus.drain();
       lifecycle.end();
     }
+    await this.#background.dataDir.checkBeforeStop();
     await this.passwords.close();
     await this.#background.settled();
     await this.#cluster.stop();

@@ -26,7 +26,8 @@ export async function startMember(config: MemberConfig, platform: Platform): Pro
 }
 
 /** As {@link startMember}. The member releases `lock` when it stops; after a failed start the caller still holds it. */
-export async function startLockedMember(config: MemberConfig, platform: Platform, lock: DataDirLock): Promise<Member> {
+export async function startLockedMember(config: MemberConfig, host: Platform, lock: DataDirLock): Promise<Member> {
+  const platform = { ...host, disk: lock.disk };
   // Holds a backend failure that occurs before the member exists.
   const early: { member?: EtcdMember; error?: Error } = {};
   const { indexLoader, ...bootstrapped } = await bootstrap(config, platform, lock, (error) => {

@@ -173,7 +173,8 @@ test.each(copies)(
     // An exact copy differs from the open files after the next write.
     if (unmountedMs === 0) await fleet.run(put(member(), "unsaved", ""));
     await fleet.advance(1_200);
-    if (path !== "/wal") await expect(fleet.run(member().backend.defragment())).rejects.toThrow("was replaced");
+    if (path !== "/wal")
+      await expect(fleet.run(member().backend.defragment())).rejects.toThrow("replaced while the member was running");
     await expectSuspended();
     expect(files.map((file) => drive.find(file))).toEqual(inodes);
     expect(inodes.map(({ committed, pending, lock }) => [committed + pending.length, lock])).toEqual([[0, undefined]]);

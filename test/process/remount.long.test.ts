@@ -3,7 +3,7 @@ import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, existsSync, mkdirSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { afterEach, beforeEach, expect, test } from "vitest";
+import { afterEach, beforeEach, expect, onTestFinished, test } from "vitest";
 import { get, put } from "../support/client.ts";
 import { type ClusterMember, eventually, TestCluster } from "../support/cluster.ts";
 import { program, removeFolder, runSync, temporaryFolder } from "../support/process.ts";
@@ -81,6 +81,41 @@ test.each([
   await cluster.start(member);
   for (const key of keys) expect((await member.withClient((client) => get(client, key))) === value, key).toBe(true);
   expect(await member.process!.stop()).toBe(0);
+});
+
+const stops = (["SIGTERM", "SIGINT"] as const).flatMap((signal) =>
+  ["after", "before"].map((when) => ({ signal, when })),
+);
+
+test.each(stops)("$signal $when the suspension leaves the files to a second process", async ({ signal, when }) => {
+  await mount([]);
+  cluster = await TestCluster.plan(1, { folder: volume, flags: ["--backend-batch-interval=1h"] });
+  [member] = cluster.members;
+  await cluster.start(member);
+  await write("before");
+  const first = member.process!;
+  if (when === "before") process.kill(first.pid, "SIGSTOP");
+  unmount();
+  if (when === "after") await logs("no longer in its data directory");
+  process.kill(first.pid, "SIGSTOP");
+  await mount([]);
+  const second = await TestCluster.plan(1, { folder: volume });
+  onTestFinished(() => second.killAll());
+  const [successor] = second.members;
+  await second.start(successor);
+  await successor.withClient((client) => put(client, "after", "stored"));
+  await successor.stop();
+  const contents = (): string =>
+    spawnSync("sh", ["-c", "find files -type f | sort | xargs cksum"], { cwd: folder }).stdout.toString();
+  const expected = contents();
+  expect(expected).toContain(".wal");
+  process.kill(first.pid, signal);
+  process.kill(first.pid, "SIGCONT");
+  expect(await first.exit()).toBe(0);
+  expect(contents()).toBe(expected);
+  await second.start(successor);
+  for (const key of ["before", "after"])
+    expect(await successor.withClient((client) => get(client, key))).toBe("stored");
 });
 
 test.each(["the new mount has a copy", "the old mount has failed"])("a restart is needed if %s", async (cause) => {

@@ -7,6 +7,7 @@
  *
  * A suspended member neither sends nor steps Raft messages and is never the leader, so it acknowledges no write, append or vote.
  * To Raft that is a partition. It exits only if a quorum works without it, because its open files may be the last copy of the data.
+ * It starts no write to its files either, because another process may use them by now. Its shutdown therefore equals a crash.
  * A check that fails or hangs changes nothing. After a remount the files are back once they are open and locked on the new mount, which
  * requires the proof of platform/remount.ts.
  *
@@ -16,6 +17,7 @@
 import { DiskError } from "../../platform/disk.ts";
 import { DisplacedFileError, type FileLocation } from "../../platform/file-location.ts";
 import type { Logger } from "../../platform/logger.ts";
+import { orTimeout } from "../../platform/or-timeout.ts";
 import { notSameFile } from "../../platform/remount.ts";
 import { type DataDirProblem, dataDirProblems } from "../../wire/data-dir-problems.ts";
 import type { MemberContext } from "../consensus/member-context.ts";
@@ -28,6 +30,8 @@ const EXIT_AFTER_MS = 30_000;
 const REMOUNT_RETRY_MS = 5_000;
 /** A few checks of a suspended member may be inconclusive because a file is being replaced. */
 const INCONCLUSIVE_CHECKS_MAX = 5;
+/** A hung mount must not prevent the shutdown of a member whose open files work. */
+const STOP_CHECK_TIMEOUT_MS = 2_000;
 const SAVE_ADVICE =
   "this process may hold the last copy of the data: run `etcdctl snapshot save` against it before you stop it";
 
@@ -47,6 +51,7 @@ export class DataDirMonitor implements DataDirStatus {
   readonly #log: Logger;
   #displacement: Displacement | undefined;
   #hasWalFailed = false;
+  #isShuttingDown = false;
   #nextRemountAttemptMs = 0;
   #isUnreadable = false;
   #isReading = false;
@@ -68,6 +73,10 @@ export class DataDirMonitor implements DataDirStatus {
     return this.#displacement !== undefined && !this.#base.consensus.peersHaveLeader;
   }
 
+  get #canResume(): boolean {
+    return !this.#hasWalFailed && !this.#isShuttingDown && !this.#base.lifecycle.isStopping;
+  }
+
   start(): void {
     const { lifecycle } = this.#base;
     lifecycle.every(CHECK_INTERVAL_MS, () => {
@@ -86,6 +95,26 @@ export class DataDirMonitor implements DataDirStatus {
     return (this.#checking ??= this.#check().finally(() => (this.#checking = undefined)));
   }
 
+  /**
+   * Call before each step of a shutdown that writes. Here a remount suspends the member too, because its successor may have started
+   * on the new mount. A suspension is final from then on.
+   */
+  checkBeforeStop(): Promise<void> {
+    const { wal, backend, dirs } = this.#base.bootstrapped;
+    this.#isShuttingDown = true;
+    if (this.#displacement !== undefined) return wal.abandon();
+    const locating = orTimeout(this.#base.platform.clock, this.#locate(true), STOP_CHECK_TIMEOUT_MS, () => []);
+    const decided = locating.then((locations) => {
+      if (locations.some((each) => each === "displaced" || each === "remounted"))
+        this.#suspend(new DisplacedFileError(dirs.memberDir));
+      if (this.#displacement === undefined) wal.unsuspend();
+    });
+    // A process that was paused handles its overdue timers and requests together with the signal.
+    wal.suspend();
+    backend.holdCommits(decided);
+    return decided;
+  }
+
   /** Call when a WAL write has failed because of a displacement. The member then stays suspended until it is restarted. */
   walFailed(error: DiskError): void {
     this.#hasWalFailed = true;
@@ -93,15 +122,21 @@ export class DataDirMonitor implements DataDirStatus {
     this.#adviseRestart(error);
   }
 
+  async #locate(reportsRemount: boolean): Promise<readonly FileLocation[]> {
+    const { wal, lock } = this.#base.bootstrapped;
+    return [await wal.locate(reportsRemount), await lock.locateDatabase(reportsRemount)];
+  }
+
   async #check(): Promise<FileLocation> {
-    const { wal, locateDatabase, dirs } = this.#base.bootstrapped;
+    const { lock, dirs } = this.#base.bootstrapped;
     // A remount alone suspends no member: as in etcd, it keeps using its open files.
-    const isSuspended = this.#displacement !== undefined;
-    const segment = await wal.locate(isSuspended);
-    const database = await locateDatabase(isSuspended);
+    const locations = await this.#locate(this.#displacement !== undefined);
+    const [segment, database] = locations;
     if (segment === "displaced") this.#suspend(new DisplacedFileError(dirs.walDir));
     else if (database === "displaced") this.#suspend(new DisplacedFileError(dirs.backendPath));
-    const locations = [segment, database];
+    // The directory is still this member's, so a defragmentation may recreate the database.
+    const isDeleted = segment === "inPlace" && database === "displaced" && (await this.#isMissing(dirs.backendPath));
+    lock.disk.exemptPrefix = isDeleted ? dirs.backendPath : undefined;
     if (locations.includes("remounted") && !locations.includes("displaced")) void this.#followRemount();
     const isInPlace = segment === "inPlace" && database === "inPlace";
     if (isInPlace) this.#resume();
@@ -114,17 +149,24 @@ export class DataDirMonitor implements DataDirStatus {
     return "displaced";
   }
 
+  #isMissing(path: string): Promise<boolean> {
+    return this.#base.platform.disk.statAsync(path).then(
+      (status) => status === undefined,
+      () => false,
+    );
+  }
+
   async #followRemount(): Promise<void> {
-    const { bootstrapped, lifecycle, platform } = this.#base;
-    if (this.#hasWalFailed || lifecycle.isStopping || platform.clock.monotonic() < this.#nextRemountAttemptMs) return;
+    const { bootstrapped, platform } = this.#base;
+    if (!this.#canResume || platform.clock.monotonic() < this.#nextRemountAttemptMs) return;
     this.#nextRemountAttemptMs = Infinity;
     try {
       await bootstrapped.wal.followRemount();
-      if (lifecycle.isStopping) return;
+      if (!this.#canResume) return;
       await bootstrapped.backend.followRemount();
       this.#nextRemountAttemptMs = 0;
     } catch (error) {
-      if (lifecycle.isStopping) return;
+      if (!this.#canResume) return;
       if (!(error instanceof DiskError)) throw error;
       this.#nextRemountAttemptMs = platform.clock.monotonic() + REMOUNT_RETRY_MS;
       this.#adviseRestart(error);
@@ -144,7 +186,7 @@ export class DataDirMonitor implements DataDirStatus {
   }
 
   #suspend(error: DiskError): void {
-    const { consensus, platform, events } = this.#base;
+    const { consensus, platform, events, bootstrapped } = this.#base;
     if (this.#displacement !== undefined) return;
     this.#displacement = {
       error,
@@ -153,6 +195,13 @@ export class DataDirMonitor implements DataDirStatus {
       inconclusiveChecks: 0,
     };
     consensus.suspend();
+    bootstrapped.lock.disk.isFenced = true;
+    bootstrapped.wal.suspend();
+    bootstrapped.backend.suspend();
+    if (this.#isShuttingDown) {
+      this.#log.warn("the data directory was remounted or displaced; stopping without writing to it", { error });
+      return void bootstrapped.wal.abandon();
+    }
     const outlook = this.#hasWalFailed
       ? "It needs a restart"
       : "It resumes if the same files are moved back or mounted again, and otherwise needs a restart, as with a copy of them";
@@ -174,10 +223,13 @@ export class DataDirMonitor implements DataDirStatus {
   }
 
   #resume(): void {
-    const { consensus, config, events } = this.#base;
+    const { consensus, config, events, bootstrapped } = this.#base;
     // The member has forgotten its leader, whose leader lease assumes that it grants no vote for an election timeout.
-    if (this.#hasWalFailed || !this.#isSuspendedFor(config.electionTimeoutMs)) return;
+    if (!this.#canResume || !this.#isSuspendedFor(config.electionTimeoutMs)) return;
     this.#displacement = undefined;
+    bootstrapped.lock.disk.isFenced = false;
+    bootstrapped.wal.unsuspend();
+    bootstrapped.backend.unsuspend();
     consensus.resume();
     this.#log.info("the files of this member are back in its data directory; accepting writes");
     events.record({ kind: "repair", level: "notable", summary: "Found its files in the data directory again" });

@@ -21,7 +21,7 @@ import type { Membership } from "../../membership/membership.ts";
 import type { MemoryStorage } from "../../raft/memory-storage.ts";
 import type { Clock, Timer } from "../../platform/clock.ts";
 import { type Disk, DiskError } from "../../platform/disk.ts";
-import { isDisplacement } from "../../platform/file-location.ts";
+import { DisplacedFileError, isDisplacement } from "../../platform/file-location.ts";
 import type { Logger } from "../../platform/logger.ts";
 import { tryRemoveAsync } from "../../platform/try-remove.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
@@ -216,7 +216,8 @@ export class Snapshotter {
       log.info("saved snapshot to disk", { "snapshot-index": index });
       return true;
     } catch (error) {
-      if (isDisplacement(error) && (await dataDir.check()) === "displaced") return this.#postpone(index, lastIndex);
+      if (error instanceof DisplacedFileError || (isDisplacement(error) && (await dataDir.check()) === "displaced"))
+        return this.#postpone(index, lastIndex);
       fatal(asError(error));
       return false;
     }

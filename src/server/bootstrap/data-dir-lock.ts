@@ -9,6 +9,7 @@ import { dirname, join } from "node:path";
 import { formatDuration } from "../../base/duration.ts";
 import type { Clock, Timer } from "../../platform/clock.ts";
 import { type Disk, DiskError, type DiskFile } from "../../platform/disk.ts";
+import { FencedDisk } from "../../platform/fenced-disk.ts";
 import { type FileLocation, locateFile, locateFileInUse } from "../../platform/file-location.ts";
 import type { Logger } from "../../platform/logger.ts";
 import { RemountableLock } from "../../platform/remountable-lock.ts";
@@ -47,7 +48,8 @@ export class DataDirLockedError extends Error {
 }
 
 export class DataDirLock implements DatabaseLock {
-  readonly #disk: Disk;
+  /** The holder's disk. It is fenced while the directory may belong to another process. */
+  readonly disk: FencedDisk;
   readonly #path: string;
   readonly #directory: RemountableLock;
   #stopInheriting: (() => void) | undefined;
@@ -60,8 +62,6 @@ export class DataDirLock implements DatabaseLock {
   #lastMovedAside: string | undefined;
   /** The database on earlier mounts, where upstream etcd may be waiting for it. */
   readonly #onEarlierMounts: DiskFile[] = [];
-  /** A suspended member has found the path on another device, where it may lead to a copy. */
-  #isRemounted = false;
   /** While this is the database, no lock is held on it, and {@link followRemount} must be repeated. */
   #closedForRemount: DiskFile | undefined;
   /** Replaced database files that have been unlinked. */
@@ -72,8 +72,8 @@ export class DataDirLock implements DatabaseLock {
   #clock: Clock | undefined;
   #sweeper: Timer | undefined;
 
-  private constructor(disk: Disk, path: string, directory: RemountableLock) {
-    this.#disk = disk;
+  private constructor(disk: FencedDisk, path: string, directory: RemountableLock) {
+    this.disk = disk;
     this.#path = path;
     this.#directory = directory;
   }
@@ -91,7 +91,7 @@ export class DataDirLock implements DatabaseLock {
     if (await isWalLocked(disk, walDir)) return undefined;
     const directory = await RemountableLock.tryAcquire(disk, dataDir, { isReadOnly, mayBeShared: true });
     if (directory === undefined) return undefined;
-    const lock = new DataDirLock(disk, databaseOf(dataDir), directory);
+    const lock = new DataDirLock(new FencedDisk(disk, [memberDir, walDir]), databaseOf(dataDir), directory);
     let isAcquired = false;
     try {
       if (disk.exists(lock.#path) && !(await lock.#tryLockDatabase(isReadOnly ? "read" : "write"))) return undefined;
@@ -161,14 +161,14 @@ export class DataDirLock implements DatabaseLock {
 
   async replace(from: string): Promise<void> {
     const previous = this.#database;
-    const next = await this.#disk.openAsync(from, "write");
+    const next = await this.disk.openAsync(from, "write");
     this.#replacementSteps++;
     try {
       if (!(await next.tryLock())) throw new DataDirLockedError(from);
       if (previous !== undefined) await next.copyOwnerAndMode(previous, from);
       await this.#checkLocation();
       const losesLastName = (await previous?.linkStatus(this.#path)) === "only";
-      this.#lastMovedAside = await renameOverDatabase(this.#disk, from, this.#path, this.#replacementSteps);
+      this.#lastMovedAside = await renameOverDatabase(this.disk, from, this.#path, this.#replacementSteps);
       if (previous !== undefined && losesLastName) this.#unlinked.push(previous);
       else if (previous !== undefined) this.#retain(previous);
       this.#database = next;
@@ -184,7 +184,7 @@ export class DataDirLock implements DatabaseLock {
     return this.#directory.extend(async () => {
       const previous = this.#database;
       if (previous === undefined || (await this.locateDatabase(true)) !== "remounted") return;
-      const next = await this.#disk.openAsync(this.#path, "write");
+      const next = await this.disk.openAsync(this.#path, "write");
       try {
         if (!(await next.tryLock())) await this.#moveSharedLock(previous, next);
         await reopen();
@@ -206,9 +206,7 @@ export class DataDirLock implements DatabaseLock {
     const steps = this.#replacementSteps;
     const isCurrent = (): boolean => file === this.#database && steps === this.#replacementSteps && steps % 2 === 0;
     const target = { file, path: this.#path, sample: META_PAGES, reportsRemount };
-    const location = await locateFileInUse(this.#disk, target, isCurrent);
-    if (location !== "unknown") this.#isRemounted = location === "remounted";
-    return location;
+    return locateFileInUse(this.disk, target, isCurrent);
   }
 
   /**
@@ -240,7 +238,7 @@ export class DataDirLock implements DatabaseLock {
     this.#clock = undefined;
     try {
       this.unlockDatabase();
-      for (const path of this.#movedAside) tryRemove(this.#disk, path);
+      for (const path of this.#movedAside) tryRemove(this.disk, path);
     } finally {
       this.#movedAside.clear();
       this.#directory.release();
@@ -265,7 +263,7 @@ export class DataDirLock implements DatabaseLock {
   }
 
   async #settleReplacement(log: Logger): Promise<void> {
-    const disk = this.#disk;
+    const disk = this.disk;
     const snapDir = dirname(this.#path);
     const { database } = findMovedAside(disk, snapDir);
     if (database !== undefined) {
@@ -281,7 +279,7 @@ export class DataDirLock implements DatabaseLock {
   }
 
   async #removeMovedAside(): Promise<void> {
-    for (const path of this.#movedAside) if (await tryRemoveAsync(this.#disk, path)) this.#movedAside.delete(path);
+    for (const path of this.#movedAside) if (await tryRemoveAsync(this.disk, path)) this.#movedAside.delete(path);
   }
 
   /** Another file at the path may be a restored database. A deleted database may be recreated, as in etcd. */
@@ -289,14 +287,9 @@ export class DataDirLock implements DatabaseLock {
     const path = this.#path;
     const file = this.#database;
     if (file === undefined) return;
-    const location = await locateFile(this.#disk, {
-      file,
-      path,
-      sample: META_PAGES,
-      reportsRemount: this.#isRemounted,
-    });
+    const location = await locateFile(this.disk, { file, path, sample: META_PAGES });
     if (location === "inPlace" || location === "unknown") return;
-    if ((await this.#disk.statAsync(path)) === undefined) return;
+    if ((await this.disk.statAsync(path)) === undefined) return;
     throw new DiskError("ESTALE", path, `${path} was replaced while the member was running`);
   }
 
@@ -336,7 +329,7 @@ export class DataDirLock implements DatabaseLock {
   }
 
   async #tryLockDatabase(mode: "read" | "write" | "create"): Promise<boolean> {
-    const file = this.#disk.open(this.#path, mode);
+    const file = this.disk.open(this.#path, mode);
     try {
       // The previous holder may have replaced the file between the open and the lock.
       if ((await file.tryLock()) && (await this.#isDatabase(file))) this.#database = file;

@@ -3,6 +3,7 @@ import type { MemberTable } from "../../membership/member-table.ts";
 import type { ClusterMember } from "../../membership/member.ts";
 import type { Membership } from "../../membership/membership.ts";
 import type { IndexLoader } from "../../mvcc/index-loader.ts";
+import type { FencedDisk } from "../../platform/fenced-disk.ts";
 import type { FileLocation } from "../../platform/file-location.ts";
 import type { MemoryStorage } from "../../raft/memory-storage.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
@@ -28,8 +29,12 @@ export interface Bootstrapped {
   readonly backend: Backend;
   /** Has received all rows while the database was opened. `startMember` takes it, so that a replaced index can be freed. */
   readonly indexLoader?: IndexLoader | undefined;
-  /** Whether the open database is still at {@link DataDir.backendPath}. */
-  readonly locateDatabase: (reportsRemount: boolean) => Promise<FileLocation>;
+  readonly lock: {
+    /** The member's disk. */
+    readonly disk: FencedDisk;
+    /** Whether the open database is still at {@link DataDir.backendPath}. */
+    locateDatabase(reportsRemount: boolean): Promise<FileLocation>;
+  };
   readonly membership: Membership;
   readonly wal: Wal;
   readonly walMetrics: WalMetrics;

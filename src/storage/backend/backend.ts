@@ -18,7 +18,9 @@ import { humanSize } from "../../base/human-size.ts";
 import type { Wait } from "../../base/waits.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Disk } from "../../platform/disk.ts";
+import { DisplacedFileError } from "../../platform/file-location.ts";
 import type { Logger } from "../../platform/logger.ts";
+import { sleep } from "../../platform/sleep.ts";
 import { slicerOf } from "../../platform/slicer.ts";
 import { BoltDb } from "../bbolt/db.ts";
 import { BackendMetrics } from "./backend-metrics.ts";
@@ -35,7 +37,7 @@ import {
   type ScanMode,
 } from "./bucket.ts";
 import { batchLimitDefault, Commits, sealedBuffersMax } from "./commits.ts";
-import { snapshotImage, type SnapshotImage } from "./copy.ts";
+import { snapshotImage, type SnapshotImage, uncommittedImage } from "./copy.ts";
 import { type DatabaseLock, withoutLock } from "./database-lock.ts";
 import { defragmentOnline } from "./defrag.ts";
 import { hashBuckets } from "./file-hash.ts";
@@ -54,6 +56,7 @@ export type { ShrinkOptions, ShrinkPlan, ShrinkStep } from "./shrink.ts";
 
 /** etcd's initial mmap size. With bbolt's growth rule, it determines how the file grows. */
 const initialMmapSize = 10 * 2 ** 30;
+const settledPollMs = 10;
 
 export class Backend implements BackendReader {
   readonly #disk: Disk;
@@ -213,6 +216,34 @@ export class Backend implements BackendReader {
     this.#commits.abort(error);
   }
 
+  /**
+   * Starts no commit until {@link unsuspend}, not even in {@link close}. Writes stay buffered, and {@link commit} rejects with
+   * {@link DisplacedFileError}.
+   */
+  suspend(): void {
+    this.#commits.suspend(new DisplacedFileError(this.#path));
+  }
+
+  unsuspend(): void {
+    this.#commits.unsuspend();
+  }
+
+  /** For a shutdown: no batch is written before `decided` resolves. If commits are suspended by then, none is written again. */
+  holdCommits(decided: Promise<void>): void {
+    this.#commits.hold = decided;
+  }
+
+  /** @returns false if commits are suspended. */
+  async #tryCommit(): Promise<boolean> {
+    try {
+      await this.commit();
+      return true;
+    } catch (error) {
+      if (!(error instanceof DisplacedFileError) || this.#closing !== undefined) throw error;
+      return false;
+    }
+  }
+
   /** Pins the current state, including buffered writes, without copying. The caller must release the view. */
   pin(): PinnedView {
     const layers = this.#buffers.pin();
@@ -307,10 +338,9 @@ export class Backend implements BackendReader {
     }
   }
 
-  /** Commits, then pins the file for copying. Writes continue meanwhile. */
+  /** Pins an image with everything written so far, for copying. Writes continue meanwhile. */
   async snapshot(): Promise<SnapshotImage> {
-    await this.commit();
-    const image = snapshotImage(this.#file.db, this.#buffers.tree);
+    const image = await this.#image();
     this.#pins++;
     let open = true;
     return {
@@ -325,6 +355,18 @@ export class Backend implements BackendReader {
         image.close();
       },
     };
+  }
+
+  async #image(): Promise<SnapshotImage> {
+    while (!(await this.#tryCommit())) {
+      if (this.#commits.isSettled) {
+        this.#commits.hook();
+        if (!this.#buffers.hasWrites) break;
+        return uncommittedImage(this.#file.db, this.#buffers.freeze(), slicerOf(this.#clock).pace("database image"));
+      }
+      await sleep(this.#clock, settledPollMs);
+    }
+    return snapshotImage(this.#file.db, this.#buffers.tree);
   }
 
   /** Online defragmentation: copies the data into a new file and switches to it. Rows that are put meanwhile must be the newest. */
@@ -422,7 +464,8 @@ export class Backend implements BackendReader {
 
   async #defragmentNow(): Promise<void> {
     // Under load the next commit has already started. The copy catches up with it, as with any later one.
-    await this.commit();
+    // Without a commit, the writes stay buffered for the new file.
+    await this.#tryCommit();
     const missed: WriteBuffer[] = [];
     this.#commits.missedByCopy = missed;
     const started = this.#clock.monotonic();
@@ -468,7 +511,7 @@ export class Backend implements BackendReader {
     });
   }
 
-  /** Commits what is buffered and closes the file (once pinned views are released). */
+  /** Commits what is buffered, unless suspended, and closes the file (once pinned views are released). */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;

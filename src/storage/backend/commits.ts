@@ -68,6 +68,8 @@ export class Commits {
   hook: () => void = () => undefined;
   /** @see Backend.setCommitBarrier */
   barrier = (): Promise<void> | undefined => undefined;
+  /** @see Backend.holdCommits */
+  hold: Promise<void> | undefined;
   /** Only a leader can slow the writers. A follower that applied more slowly would lag until it needs a snapshot. */
   isLeader = (): boolean => false;
   /** Number of commits since the backend was opened. */
@@ -95,6 +97,10 @@ export class Commits {
   #isPaused = false;
   /** The batch interval elapsed during a pause. */
   #isOverdue = false;
+  /** Why commits are suspended. */
+  #suspension: Error | undefined;
+  /** Ends the running defragmentation. */
+  #copyError: Error | undefined;
 
   constructor(parts: CommitsParts) {
     const { options, clock } = parts;
@@ -125,6 +131,7 @@ export class Commits {
    */
   commit(): Promise<void> {
     if (this.#activity.kind === "failure") return Promise.reject(this.#activity.error);
+    if (this.#suspension !== undefined) return Promise.reject(this.#suspension);
     const startsNow = this.#mayCommit();
     if (startsNow) {
       this.#runHook();
@@ -160,18 +167,44 @@ export class Commits {
     });
   }
 
-  /** Reports the progress of a defragmentation. */
+  /** Reports the progress of a defragmentation. @throws if commits were suspended since it began. */
   copied(bytes: number): void {
+    if (this.#copyError !== undefined) throw this.#copyError;
     this.#aheadOfCopyBytes -= bytes / 2;
     this.#copiedAtMs = this.#parts.clock.monotonic();
     if (this.#drainWaiters.length > 0) this.#continue();
   }
 
-  /** Commits a final time and stops automatic commits. */
+  /** @see Backend.suspend */
+  suspend(error: Error): void {
+    this.#suspension = error;
+    if (this.missedByCopy !== undefined) this.#copyError = error;
+    for (const { reject } of this.#waiters.splice(0)) reject(error);
+  }
+
+  unsuspend(): void {
+    this.#suspension = undefined;
+    this.#continue();
+  }
+
+  get isSuspended(): boolean {
+    return this.#suspension !== undefined;
+  }
+
+  /** Whether the buffers hold only whole entries, and the file is not being changed. */
+  get isSettled(): boolean {
+    return this.#activity.kind === "idle" && !this.#isPaused;
+  }
+
+  /** Commits a final time, unless suspended, and stops automatic commits. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#ticker?.cancel();
-    if (this.#activity.kind !== "failure" && this.#parts.options.readOnly !== true) await this.commit();
+    if (this.#suspension !== undefined) {
+      // The directory must stay locked until a running commit has ended.
+      while ("ended" in this.#activity) await this.#activity.ended;
+      this.abort(this.#suspension);
+    } else if (this.#activity.kind !== "failure" && this.#parts.options.readOnly !== true) await this.commit();
   }
 
   get isPaused(): boolean {
@@ -221,7 +254,7 @@ export class Commits {
   }
 
   #mayCommit(): boolean {
-    if (this.#activity.kind !== "idle" || this.#isPaused || this.#isSwitchPending) return false;
+    if (!this.isSettled || this.#isSwitchPending || this.isSuspended) return false;
     if (this.missedByCopy !== undefined && this.#parts.buffers.bytes < this.#bufferBytesMax / 2) return false;
     if (this.#failpoints === failpointsOff) return true;
     const { commitBeforePreCommitHook: before, commitAfterPreCommitHook: after } = this.#failpoints;
@@ -244,6 +277,7 @@ export class Commits {
   endFileChange(): void {
     this.#aheadOfCopyBytes = 0;
     this.missedByCopy = undefined;
+    this.#copyError = undefined;
     if (this.#activity.kind === "switch") this.#activity = idle;
     if (this.#activity.kind !== "failure") this.#continue();
   }
@@ -272,7 +306,8 @@ export class Commits {
     this.#waiters = [];
     const ended = this.#commitBuffers(buffers, task).then(
       (tree) => this.#committed(buffers, tree, waiters),
-      (error: unknown) => this.fail(error, waiters),
+      (error: unknown) =>
+        error === this.#suspension ? this.abort(asError(error), waiters) : this.fail(error, waiters),
     );
     this.#activity = { kind: "commit", ended, startedMs: this.#parts.clock.monotonic() };
   }
@@ -284,6 +319,10 @@ export class Commits {
     const pace = slicerOf(this.#parts.clock).pace("backend commit");
     // Let the event loop iteration that closed the batch end first.
     await pace.nextSlice();
+    if (this.hold !== undefined) {
+      await this.hold;
+      if (this.#suspension !== undefined) throw this.#suspension;
+    }
     const { beforeStartDBTxn, afterStartDBTxn } = this.#failpoints;
     if (beforeStartDBTxn !== undefined) await beforeStartDBTxn.pass();
     const tx = this.#parts.file.db.begin(true);

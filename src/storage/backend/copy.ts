@@ -1,11 +1,14 @@
 /** The image of a database that a snapshot sends. */
 import { assert } from "../../base/assert.ts";
 import { reading, type Waits } from "../../base/waits.ts";
+import type { Pace } from "../../platform/slicer.ts";
 import type { BoltDb } from "../bbolt/db.ts";
 import { encodeMetaPage } from "../bbolt/format.ts";
 import type { Bucket, PairVisitor, RowPosition } from "./bucket.ts";
 import { LayeredReader } from "./layered-reader.ts";
-import type { TreeReader } from "./tree-reader.ts";
+import { mergeBuffer } from "./merge.ts";
+import { TreeReader } from "./tree-reader.ts";
+import type { WriteBuffer } from "./write-buffer.ts";
 
 /** A consistent image of the database file, as `Maintenance.Snapshot` sends it. */
 export interface SnapshotImage {
@@ -56,4 +59,37 @@ export function snapshotImage(db: BoltDb, tree: TreeReader): SnapshotImage {
       open = false;
     },
   };
+}
+
+/** The image that a commit of `buffers` would yield, without a write to the file. Reads the whole tree first. */
+export async function uncommittedImage(
+  db: BoltDb,
+  buffers: readonly WriteBuffer[],
+  pace: Pace,
+): Promise<SnapshotImage> {
+  const pinned = db.begin(false);
+  let fork: BoltDb | undefined;
+  const release = (): void => {
+    fork?.close();
+    pinned.rollback();
+  };
+  try {
+    fork = await db.fork(pinned, pace);
+    const tx = fork.begin(true);
+    try {
+      for (const buffer of buffers) await pace.run(mergeBuffer(tx, buffer));
+      await tx.commit(pace);
+    } finally {
+      tx.rollback();
+    }
+    const image = snapshotImage(fork, await pace.run(TreeReader.load(fork.peek())));
+    const close = (): void => {
+      image.close();
+      release();
+    };
+    return { ...image, close };
+  } catch (error) {
+    release();
+    throw error;
+  }
 }

@@ -76,6 +76,12 @@ export class WriteBuffers {
     this.changeTree(tree);
   }
 
+  /** Keeps the buffers unchanged, without closing the batch. @returns them, oldest first. */
+  freeze(): readonly WriteBuffer[] {
+    if (this.current.operations > 0) this.seal();
+    return [...this.#sealed, ...this.#merging].toReversed();
+  }
+
   /** The layers of a view of the current state. */
   pin(): Layer[] {
     const layers: Layer[] = [];

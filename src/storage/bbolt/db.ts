@@ -11,10 +11,11 @@ import type { Disk, DiskFile } from "../../platform/disk.ts";
 import type { Pace } from "../../platform/slicer.ts";
 import { isBlank } from "./blank-file.ts";
 import type { ScanSource } from "./cursor.ts";
-import { defaultPageSize, encodeNewFile, type Meta, PageFlag, pageHeaderSize } from "./format.ts";
+import { defaultPageSize, encodeMetaPage, encodeNewFile, type Meta, PageFlag, pageHeaderSize } from "./format.ts";
 import { Freelist } from "./freelist.ts";
 import { loadPage } from "./load-page.ts";
 import { readMeta, restoreAdvice } from "./meta-pages.ts";
+import { OverlayFile } from "./overlay-file.ts";
 import { PageCache } from "./page-cache.ts";
 import type { Page } from "./page.ts";
 import { type LeafVisitor, reachablePages } from "./reachable.ts";
@@ -71,7 +72,7 @@ interface MutableHost extends TxHost {
 }
 
 interface OpenFile {
-  readonly file: DiskFile;
+  readonly file: DiskFile | OverlayFile;
   readonly reads: StagedFile;
   readonly size: number;
 }
@@ -80,7 +81,7 @@ export class BoltDb {
   readonly path: string;
   /** Whether a reader has found a corrupt page or row. */
   isCorrupt = false;
-  readonly #file: DiskFile;
+  readonly #file: DiskFile | OverlayFile;
   readonly #reads: StagedFile;
   readonly #options: BoltOptions;
   readonly #cache: PageCache;
@@ -149,7 +150,13 @@ export class BoltDb {
   }
 
   /** Reads an existing database in steps. Takes ownership of `file`, and closes it if a step throws. */
-  static *load(file: DiskFile, size: number, path: string, options: BoltOptions, visitor?: LeafVisitor): Steps<BoltDb> {
+  static *load(
+    file: DiskFile | OverlayFile,
+    size: number,
+    path: string,
+    options: BoltOptions,
+    visitor?: LeafVisitor,
+  ): Steps<BoltDb> {
     try {
       const reads = new StagedFile(
         file,
@@ -166,6 +173,14 @@ export class BoltDb {
       file.close();
       throw error;
     }
+  }
+
+  /** Opens the state that `tx` sees as a database whose commits stay in memory. `tx` must stay open as long as the fork. */
+  async fork({ meta }: Tx, pace: Pace): Promise<BoltDb> {
+    const file = new OverlayFile(this.#file, meta.pageSize);
+    await file.writeMany([encodeMetaPage(meta, 0), encodeMetaPage(meta, 1)], 0);
+    const options = { pageCacheBytes: stagedBytesDefault };
+    return pace.run(BoltDb.load(file, meta.highWater * meta.pageSize, this.path, options));
   }
 
   /** Whether the file is corrupt, or a read that has failed before fails again. Must not be called concurrently. */
@@ -264,6 +279,7 @@ export class BoltDb {
   /** @see reopenDatabase */
   reopen(disk: Disk, clock: Clock, path: string): Promise<void> {
     assert(!this.#writing, "bbolt: a write transaction is open");
+    assert(!(this.#file instanceof OverlayFile), "bbolt: a fork has no file of its own");
     return reopenDatabase({ disk, clock }, { file: this.#file, path, meta: this.meta });
   }
 

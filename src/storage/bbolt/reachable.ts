@@ -25,7 +25,7 @@ export interface LeafVisitor {
 }
 
 export interface ReachableOptions {
-  readonly file: DiskFile;
+  readonly file: Pick<DiskFile, "read" | "readSync">;
   readonly meta: Meta;
   /** Receives the length of each used run. */
   readonly runs: RunLengths;

@@ -41,7 +41,7 @@ interface Extent {
 export class StagedFile {
   /** The read-ahead of a scan, which gets at most one wait per event loop iteration. */
   readonly scanBlocks: number;
-  readonly #file: DiskFile;
+  readonly #file: Pick<DiskFile, "path" | "read" | "readSync">;
   readonly #bytesMax: number;
   readonly #onRead: (() => void) | undefined;
   readonly #blocks = new Map<number, Extent>();
@@ -58,7 +58,7 @@ export class StagedFile {
   #failed: { readonly position: number; readonly length: number } | undefined;
 
   /** @param bytesMax - limits idle blocks and read-ahead. Blocks that a reader needs are always admitted. */
-  constructor(file: DiskFile, bytesMax: number, onRead?: () => void) {
+  constructor(file: Pick<DiskFile, "path" | "read" | "readSync">, bytesMax: number, onRead?: () => void) {
     this.#onRead = onRead;
     this.#file = file;
     this.#bytesMax = bytesMax;

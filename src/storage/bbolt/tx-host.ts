@@ -12,9 +12,15 @@ import type { Page } from "./page.ts";
 import type { RunLengths } from "./run-lengths.ts";
 import type { StagedFile } from "./staged-file.ts";
 
+/** The calls that an open database makes on its file. */
+export type BoltFile = Pick<
+  DiskFile,
+  "path" | "read" | "readSync" | "writeMany" | "truncateAsync" | "datasync" | "sync" | "close" | "closeAsync"
+>;
+
 export interface TxHost {
   /** For writes, which must be reported to {@link reads}. */
-  readonly file: DiskFile;
+  readonly file: BoltFile;
   readonly reads: StagedFile;
   readonly runs: RunLengths;
   /** The newest committed state. */

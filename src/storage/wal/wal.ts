@@ -26,7 +26,7 @@ import { bufferPool } from "../../base/buffer-pool.ts";
 import { emptyBytes } from "../../base/bytes.ts";
 import { promised } from "../../base/promised.ts";
 import { type Disk, DiskError, type DiskFile } from "../../platform/disk.ts";
-import { type FileLocation, isDisplacement } from "../../platform/file-location.ts";
+import { DisplacedFileError, type FileLocation, isDisplacement } from "../../platform/file-location.ts";
 import type { RemountableLock } from "../../platform/remountable-lock.ts";
 import { type Entry, type HardState, NONE } from "../../wire/raft/types.ts";
 import { isUnchanged, type WalContents, type ReadWal, readWal, type Skip } from "./wal-reader.ts";
@@ -93,6 +93,8 @@ export class Wal {
   #failure: Error | undefined;
   #isClosed = false;
   #idleWaiters: (() => void)[] = [];
+  /** While suspended: the calls that wait, in order. Raft's limits on uncommitted entries bound them. */
+  #deferred: (() => void)[] | undefined;
 
   /** Use {@link Wal.create} or {@link Wal.open}. */
   private constructor(disk: Disk, directory: string, metadata: Uint8Array, options: WalOptions, tail: Tail) {
@@ -190,13 +192,16 @@ export class Wal {
   }
 
   /**
-   * Appends `entries`, then `hardState` unless it is absent or empty. Both are encoded before the call returns.
+   * Appends `entries`, then `hardState` unless it is absent or empty. Both are encoded before the call returns, unless the
+   * WAL is suspended.
    *
    * @param mustSync - false when only the commit index changed: the records are then written with the next fsynced
    * save.
    * @param done - called later, once, in the order of the saves.
    */
   save(hardState: HardState | undefined, entries: readonly Entry[], mustSync: boolean, done: Done): void {
+    if (this.#deferred !== undefined)
+      return void this.#deferred.push(() => this.save(hardState, entries, mustSync, done));
     if (this.#rejectIfUnusable(done)) return;
     assert(mustSync || entries.length === 0, "entries are fsynced");
     this.#checkEntries(entries);
@@ -216,7 +221,8 @@ export class Wal {
   /** Resolves when the entries of all earlier saves are durable, also after {@link close}. @throws the error of a failed write. */
   synced(): Promise<void> {
     return promised((done) => {
-      if (this.#failure !== undefined || this.#isIdle()) done(this.#failure);
+      if (this.#deferred?.length) this.#deferred.push(() => void this.synced().then(() => done(undefined), done));
+      else if (this.#failure !== undefined || this.#isIdle()) done(this.#failure);
       else this.#filling.waiters.push(done);
     });
   }
@@ -224,6 +230,7 @@ export class Wal {
   /** Records that the state up to `snapshot.index` is in a `.snap` file, which must be durable already. Always fsynced. */
   saveSnapshot(snapshot: WalSnapshot, done: Done): void {
     assert(snapshot.index === 0 || snapshot.confState !== undefined, "a snapshot record carries its configuration");
+    if (this.#deferred !== undefined) return void this.#deferred.push(() => this.saveSnapshot(snapshot, done));
     if (this.#rejectIfUnusable(done)) return;
     this.#encoder.add(RecordType.Snapshot, encodeWalSnapshot(snapshot));
     this.#lastIndex = Math.max(this.#lastIndex, snapshot.index);
@@ -257,6 +264,24 @@ export class Wal {
     if (keepFrom > 0) this.#held = this.#held.slice(keepFrom);
   }
 
+  /** Later saves wait until {@link unsuspend}. Earlier ones complete. */
+  suspend(): void {
+    this.#deferred ??= [];
+  }
+
+  unsuspend(): void {
+    const deferred = this.#deferred ?? [];
+    this.#deferred = undefined;
+    for (const call of deferred) call();
+  }
+
+  /** Ends a suspension without writing: waiting and later saves fail, and {@link close} drops the buffered records. */
+  async abandon(): Promise<void> {
+    await this.#whenIdle();
+    this.#failure ??= new DisplacedFileError(this.#directory);
+    this.unsuspend();
+  }
+
   /** Whether the open segment is still in the directory. A failed disk call yields `unknown`. */
   locate(reportsRemount = false): Promise<FileLocation> {
     return this.#writer.locate(reportsRemount);
@@ -268,7 +293,7 @@ export class Wal {
    * @throws {DiskError} if the segment there is not provably the same. The WAL then stays usable on the old mount.
    */
   async followRemount(): Promise<void> {
-    while (!this.#isIdle()) await new Promise<void>((resolve) => this.#idleWaiters.push(resolve));
+    while (!this.#isIdle()) await this.#whenIdle();
     if (this.#isClosed) return;
     if (this.#failure !== undefined) throw this.#failure;
     this.#isFlushing = true;
@@ -287,16 +312,14 @@ export class Wal {
     return purgeSegments(this.#disk, this.#directory, keep, this.#options.log);
   }
 
-  /** Makes everything saved so far durable, then closes the files. Later saves fail. Never rejects after a failed save. */
+  /** Makes everything saved so far durable, unless suspended, then closes the files. Later saves fail. Never rejects after a failed save. */
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
+    if (this.#deferred !== undefined) await this.abandon();
     this.#filling.mustSync ||= this.#encoder.length > 0;
     this.#schedule();
-    await new Promise<void>((resolve) => {
-      if (this.#isIdle()) resolve();
-      else this.#idleWaiters.push(resolve);
-    });
+    await this.#whenIdle();
     await this.#writer.close();
     this.#lock?.release();
   }
@@ -362,6 +385,10 @@ export class Wal {
 
   #isIdle(): boolean {
     return !this.#isFlushing && !this.#isScheduled;
+  }
+
+  #whenIdle(): Promise<void> {
+    return this.#isIdle() ? Promise.resolve() : new Promise((resolve) => this.#idleWaiters.push(resolve));
   }
 
   async #flush(): Promise<void> {
