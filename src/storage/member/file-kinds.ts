@@ -72,6 +72,15 @@ export const markers = {
     parse: ([index, senderId]) => ({ index: Number(index), senderId: fromHex(senderId) }),
     format: ({ index, senderId }) => `unverified-${index}-${senderId.toString(16)}`,
   }),
+  disputed: marker<bigint>({
+    name: "disputed-by-<member>",
+    meaning: "The hash of that member differed from the unverified database's",
+    durableBefore: "The snapshot is installed, or the next comparison",
+    clearedBy: "That member's agreement; the confirmation",
+    pattern: /^disputed-by-([0-9a-f]{1,16})$/,
+    parse: ([memberId]) => fromHex(memberId),
+    format: (memberId) => `disputed-by-${memberId.toString(16)}`,
+  }),
   /** In milliseconds since 1970. */
   removed: marker<number>({
     name: "removed-<time>",

@@ -35,7 +35,10 @@ export interface Sender {
   readonly isIndependent: boolean | undefined;
 }
 
-/** Asks the voters other than the sender. A learner must not delay or reject a snapshot, so its turn comes after the installation. */
+/**
+ * Asks the voters other than the sender. A learner must not delay or reject a snapshot, so its turn comes after the installation.
+ * A sender whose previous rows contradict its database holds other data, like a witness that does not respond.
+ */
 export async function witnessesOnReceipt(
   parts: WitnessParts,
   members: readonly ClusterMember[],
@@ -44,8 +47,12 @@ export async function witnessesOnReceipt(
 ): Promise<Witnesses> {
   const others = peersWithData(parts, members).filter(({ id }) => id !== senderId);
   const voters = others.filter(({ isLearner }) => !isLearner);
-  const reachable = await reachableAmong(parts, voters, databaseBytes);
-  return { ids: others.map(({ id }) => id), reachable, sufficient: sufficientWitnesses(reachable.length) };
+  const [reachable, sharesHash] = await Promise.all([
+    reachableAmong(parts, voters, databaseBytes),
+    askSender(parts, members, senderId, true),
+  ]);
+  const ids = [...others.map(({ id }) => id), ...(sharesHash === false ? [senderId] : [])];
+  return { ids, reachable, sufficient: sufficientWitnesses(reachable.length) };
 }
 
 /**
@@ -103,17 +110,27 @@ async function reachableAmong(
 }
 
 /** Asks the sender whether its own database is verified. Never rejects. */
-export async function probeSender(
+export async function probeSender(parts: WitnessParts, members: readonly ClusterMember[], id: bigint): Promise<Sender> {
+  return { id, isIndependent: await askSender(parts, members, id, false) };
+}
+
+/**
+ * Whether the sender would provide a hash; undefined without a response.
+ *
+ * @param acceptsCopy - an unverified sender then declines only if its previous rows contradict its database.
+ */
+function askSender(
   { base, client }: WitnessParts,
   members: readonly ClusterMember[],
   id: bigint,
-): Promise<Sender> {
+  acceptsCopy: boolean,
+): Promise<boolean | undefined> {
   const probe = (url: string): Promise<boolean> =>
     askIfVerified((revision) =>
-      client.hashKv(url, base.bootstrapped.clusterId, revision, base.config.electionTimeoutMs),
+      client.hashKv(url, base.bootstrapped.clusterId, revision, base.config.electionTimeoutMs, acceptsCopy),
     );
   const urls = members.find((member) => member.id === id)?.peerUrls ?? [];
-  return { id, isIndependent: await Promise.any(urls.map(probe)).catch(() => undefined) };
+  return Promise.any(urls.map(probe)).catch(() => undefined);
 }
 
 /** @param found - has the hash of the copy under this member's ID. */

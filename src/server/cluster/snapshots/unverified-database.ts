@@ -32,7 +32,7 @@ import { VerificationSchedule } from "./verification-schedule.ts";
 /** How often the schedule is consulted. Besides events, the passage of time can make an attempt due. */
 const POLL_MS = 1_000;
 
-/** What is known about a snapshot when it is installed. Only the marker outlasts a restart. */
+/** What is known about a snapshot when it is installed. Only the markers outlast a restart. */
 export interface Installation {
   readonly sender: Sender;
   /** A cached hash confirms the snapshot only from this revision on. */
@@ -63,12 +63,15 @@ export class UnverifiedDatabase {
   readonly #files: MemberFiles;
   /** In ascending index order. */
   readonly #markers: UnverifiedSnapshot[];
+  /** The dissenters that have a marker. */
+  readonly #storedDissenters: Set<bigint>;
   #current: Verification | undefined;
 
   constructor(parts: WitnessParts) {
     this.#parts = parts;
     this.#files = new MemberFiles(parts.base.platform.disk, parts.base.bootstrapped.dirs.memberDir);
     this.#markers = this.#files.list(markerKinds.unverified).sort((a, b) => a.index - b.index);
+    this.#storedDissenters = new Set(this.#files.list(markerKinds.disputed));
   }
 
   get isVerified(): boolean {
@@ -92,12 +95,14 @@ export class UnverifiedDatabase {
   /** Resumes the verification of a snapshot that was installed before the restart. */
   start(): void {
     const newest = this.#markers.at(-1);
-    if (newest === undefined) return;
-    this.#begin(newest.index, {
+    // A release that ignores the dissenters' markers may have completed the verification.
+    if (newest === undefined) return void this.#storeDissent();
+    const { dissenters, revision } = this.#begin(newest.index, {
       sender: { id: newest.senderId, isIndependent: undefined },
       revision: this.#parts.state.store.currentRevision,
       isContradicted: this.storedConflict() !== undefined,
     });
+    for (const id of this.#storedDissenters) dissenters.set(id, revision);
   }
 
   /** Where a database is kept that a snapshot replaces. */
@@ -117,8 +122,11 @@ export class UnverifiedDatabase {
     await this.#files.add(markerKinds.unverified, marker);
     this.#markers.push(marker);
     const verification = this.#begin(index, installation);
+    // The sender's data replaces the copy that it has disputed.
+    verification.dissenters.delete(installation.sender.id);
     if (installation.found !== undefined) this.#noteDissent(verification, installation.found);
     if (installation.isDeferred === true) this.#defer(verification);
+    await this.#storeDissent();
     if (verification.isDeferred) return;
     this.#parts.base.log.warn(
       "no second member can confirm the snapshot; excluded from corruption checks until one does",
@@ -144,7 +152,7 @@ export class UnverifiedDatabase {
       sender,
       revision,
       isContradicted: isContradicted || this.isContradicted,
-      dissenters: new Map(),
+      dissenters: new Map(this.#current?.dissenters),
       startedMs: this.#nowMs,
       schedule: new VerificationSchedule(),
       needsScan: isContradicted,
@@ -169,7 +177,8 @@ export class UnverifiedDatabase {
     const found = await this.#attempt(verification).catch((error: unknown) => {
       log.warn("failed to verify the installed snapshot", { error });
     });
-    if (lifecycle.isStopping || verification !== this.#current || found === undefined) return;
+    if (lifecycle.isStopping || verification !== this.#current) return;
+    if (found === undefined) return this.#storeDissent();
     this.#current = undefined;
     log.info("verified the installed snapshot", {
       revision: found.revision,
@@ -179,6 +188,23 @@ export class UnverifiedDatabase {
       for (const marker of this.#markers.splice(0)) await this.#files.remove(markerKinds.unverified, marker);
     } catch (error) {
       log.warn("failed to remove a marker; the next start repeats the verification", { error });
+    }
+    await this.#storeDissent();
+  }
+
+  /** Keeps a dispute across a restart, because the dissenter may be down then, or too large to scan. */
+  async #storeDissent(): Promise<void> {
+    const [stored, current] = [this.#storedDissenters, this.disputingIds];
+    const added = current.filter((id) => !stored.has(id));
+    const ended = [...stored].filter((id) => !current.includes(id));
+    // A failure is not retried, so that a failing disk does not fill the server log.
+    for (const id of added) stored.add(id);
+    for (const id of ended) stored.delete(id);
+    try {
+      for (const id of added) await this.#files.add(markerKinds.disputed, id);
+      for (const id of ended) await this.#files.remove(markerKinds.disputed, id);
+    } catch (error) {
+      this.#parts.base.log.warn("failed to record which members dispute the installed snapshot", { error });
     }
   }
 
