@@ -4,9 +4,9 @@ import { formatId } from "../../../membership/member.ts";
 import { AlarmRequest_AlarmAction as AlarmAction, AlarmType } from "../../../wire/gen/etcdserverpb/rpc.ts";
 import { openContext, request } from "../../etcdctl/connect.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
-import { badArguments } from "../../shared/failure.ts";
+import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
 import { wantsJson } from "../output-format.ts";
-import { remainingDifferences } from "./remaining-differences.ts";
+import { findObstacle } from "./obstacle.ts";
 
 const alarmTypes = new Map([
   ["NOSPACE", AlarmType.NOSPACE],
@@ -18,12 +18,21 @@ export const disarmCommand: Command = {
   synopsis: "<NOSPACE or CORRUPT>",
   summary: "Disarms one type of alarm and leaves the other raised",
   description:
-    "Unlike etcdctl alarm disarm, it disarms only the named alarm. It does so even if the cause remains: run " +
-    "quorate doctor first. After disarming CORRUPT it compares the members' data, and warns on stderr if they still differ.",
+    "Unlike etcdctl alarm disarm, it disarms only the named alarm. Before it disarms CORRUPT, it compares the members' " +
+    "data as quorate doctor does, and refuses if they differ or a voter cannot be compared. It disarms NOSPACE even if the cause remains.",
   example: "quorate disarm NOSPACE\nquorate disarm CORRUPT --member 8e9e05c52164694d",
-  exitCodes: { 1: "The cluster did not respond, or rejected the request.", 2: "Authentication failed." },
+  exitCodes: {
+    1: "The cluster did not respond or rejected the request, or CORRUPT stays raised because the data may differ.",
+    2: "Authentication failed.",
+  },
   flags: [
     { name: "member", type: "list", initial: [], usage: "disarm it only for the members with these hexadecimal IDs" },
+    {
+      name: "force",
+      type: "bool",
+      initial: false,
+      usage: "disarm CORRUPT even if the members differ or cannot be compared",
+    },
   ],
   run,
 };
@@ -45,6 +54,17 @@ async function run(invocation: Invocation): Promise<void> {
     (one) => one.alarm === alarm && (ids.length === 0 || ids.some((id) => BigInt(`0x${id}`) === one.memberID)),
   );
   const isJson = wantsJson(flags);
+  if (alarm === AlarmType.CORRUPT && selected.length > 0) {
+    const obstacle = await findObstacle(
+      context,
+      selected.map(({ memberID }) => formatId(memberID)),
+    );
+    if (obstacle !== undefined && !flags.bool("force")) {
+      const advice = "Run quorate doctor for the repair. With --force, clients may read and write wrong data.";
+      throw new CommandFailure(ExitCode.Error, `CORRUPT stays raised, because ${obstacle}\n${advice}`);
+    }
+    if (obstacle !== undefined) terminal.error.write(`Warning: disarming CORRUPT although ${obstacle}\n`);
+  }
   for (const { memberID } of selected) {
     await request(client.call(methods.alarm, { action: AlarmAction.DEACTIVATE, memberID, alarm }, { timeoutMs }));
     if (!isJson) terminal.output.write(`Disarmed the ${type} alarm of member ${formatId(memberID)}.\n`);
@@ -52,7 +72,4 @@ async function run(invocation: Invocation): Promise<void> {
   const disarmed = selected.map(({ memberID }) => ({ memberId: formatId(memberID), type }));
   if (isJson) terminal.output.write(`${JSON.stringify({ disarmed })}\n`);
   else if (selected.length === 0) terminal.output.write(`No matching ${type} alarm is raised.\n`);
-  if (alarm !== AlarmType.CORRUPT || selected.length === 0) return;
-  // The comparison needs linearizable reads, which the alarm rejects.
-  for (const line of await remainingDifferences(context)) terminal.error.write(`${line}\n`);
 }

@@ -170,6 +170,26 @@ export function checkConsistency(observation: Observation, { consistency }: Cons
   ];
 }
 
+/** The voters, and the learners that a CORRUPT alarm for `ids` names. */
+export function concernedMembers(ids: readonly string[], { members }: Observation): ObservedMember[] {
+  return members.filter(({ id, isLearner }) => !isLearner || ids.includes(id));
+}
+
+/** Whether every member that the alarm concerns was compared, and none differs. A member that is down may be the corrupt one. */
+export function mayDisarmCorrupt(
+  ids: readonly string[],
+  observation: Observation,
+  { consistency }: ConsistencyOptions,
+): boolean {
+  const members = concernedMembers(ids, observation);
+  return (
+    observation.isComplete &&
+    consistency !== undefined &&
+    consistency.behind.length + consistency.differing.length + consistency.memberLists.length === 0 &&
+    members.every(({ id, hasQuorum }) => hasQuorum && (members.length === 1 || consistency.matching.includes(id)))
+  );
+}
+
 /** The learners whose data differs, if all voters, and at least two, have equal data. */
 function outvotedLearners(
   { members }: Observation,

@@ -11,7 +11,13 @@ import {
   volumeFreeBytesOf,
 } from "../observation.ts";
 import { listNames, percent, shellWord, size } from "../text.ts";
-import { type ConsistencyOptions, keepHistoryAdvice, keepHistorySteps } from "./consistency.ts";
+import {
+  concernedMembers,
+  type ConsistencyOptions,
+  mayDisarmCorrupt,
+  keepHistoryAdvice,
+  keepHistorySteps,
+} from "./consistency.ts";
 import { connected } from "../shell.ts";
 import type { Step } from "../types.ts";
 import { isUpstream } from "./copies.ts";
@@ -67,23 +73,16 @@ export function checkAlarms(observation: Observation, options: ConsistencyOption
 }
 
 function corruptSteps(ids: readonly string[], observation: Observation, options: ConsistencyOptions): Step[] {
-  const { members, isComplete } = observation;
+  const { members } = observation;
   const named = members.filter(({ id }) => ids.includes(id));
-  const { consistency } = options;
   // A learner rejects the request, which would make the command fail.
   const voters = members.flatMap(({ isLearner, endpoint }) => (isLearner ? [] : (endpoint ?? [])));
   const hashes = members.some(({ isLearner }) => isLearner)
     ? connected(observation, "etcdctl endpoint hashkv", voters)
     : connected(observation, "etcdctl endpoint hashkv --cluster");
   const compare = inspect(thisMachine, "Compare the hashes.", hashes);
-  const relevant = members.filter((member) => !member.isLearner || named.includes(member));
-  const isAlone = relevant.length === 1;
-  const isEqual =
-    isComplete &&
-    consistency !== undefined &&
-    consistency.behind.length + consistency.differing.length + consistency.memberLists.length === 0 &&
-    relevant.every(({ id, hasQuorum }) => hasQuorum && (isAlone || consistency.matching.includes(id)));
-  if (isEqual) {
+  if (mayDisarmCorrupt(ids, observation, options)) {
+    const isAlone = concernedMembers(ids, observation).length === 1;
     const disarm = connected(observation, `quorate disarm CORRUPT --member=${ids.join()}`);
     const action = isAlone
       ? "There is no other voter to compare with. If the server log reports no corrupt file, disarm the alarm."
