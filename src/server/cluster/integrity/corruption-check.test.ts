@@ -126,8 +126,7 @@ class TestCluster {
    *
    * @returns the member IDs for which the alarm was raised.
    */
-  async runCheck(kind: "all" | "compactions"): Promise<bigint[]> {
-    const check = this.check();
+  async runCheck(kind: "all" | "compactions", check = this.check()): Promise<bigint[]> {
     check.startPeriodic({
       intervalMs: kind === "all" ? 10 : 0,
       compactionIntervalMs: kind === "all" ? 0 : 10,
@@ -262,4 +261,32 @@ test("in a tie the alarm names no member, and the returning member decides it", 
   expect(await cluster.runCheck("all")).toEqual([0n]);
   cluster.onRequest = () => undefined;
   expect(await cluster.runCheck("all")).toEqual([1n]);
+});
+
+test.each([
+  { value: "is still served", key: "other", later: [2n] },
+  { value: "was compacted", key: "c", later: [] },
+])(
+  "a compaction hash raises the alarm again only if the members still differ: the value $value",
+  async ({ key, later }) => {
+    const cluster = populatedCluster();
+    cluster.members.forEach((member, position) => member.put("c", position === 1 ? "2" : "1"));
+    cluster.all((member) => member.put(key, "3").compact(8));
+    const check = cluster.check();
+    expect(await cluster.runCheck("compactions", check)).toEqual([2n]);
+    for (let round = 0; round < 2; round++) expect(await cluster.runCheck("compactions", check)).toEqual(later);
+  },
+);
+
+test("a restarted member is not scanned in every round, and its next compaction is checked immediately", async () => {
+  const cluster = populatedCluster();
+  const restarted = cluster.members[1].restart();
+  const check = cluster.check();
+  let scans = 0;
+  cluster.onRequest = (peer) => void (peer === restarted && scans++);
+  for (let round = 0; round < 200; round++) await cluster.runCheck("compactions", check);
+  expect(scans).toBeGreaterThan(1);
+  expect(scans).toBeLessThan(20);
+  cluster.members.forEach((member) => member.put("c", member === restarted ? "2" : "1").compact(7));
+  expect(await cluster.runCheck("compactions", check)).toEqual([2n]);
 });

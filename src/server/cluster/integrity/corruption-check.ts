@@ -6,6 +6,7 @@
  */
 import { memberVerdict } from "../../../base/corruption-verdicts.ts";
 import { AlarmType } from "../../../alarm/alarm-store.ts";
+import { Backoff } from "../../../base/backoff.ts";
 import { CorruptionError } from "../../../base/corruption.ts";
 import { formatDuration } from "../../../base/duration.ts";
 import { PRESENT } from "../../../hashes/collector.ts";
@@ -24,6 +25,9 @@ import { EtcdError } from "../../../wire/errors.ts";
 import type { Standing } from "../../contract/member.ts";
 import { DifferentDataError } from "../../contract/start-error.ts";
 import { hashKv, type LocalHash, type PeerHash, type PeerHashes } from "./peer-hashes.ts";
+
+/** The longest pause between two checks of a compaction whose hash a peer lacks. */
+const rescanMsMax = 3_600_000;
 
 export interface CorruptionCheckParts {
   readonly memberId: bigint;
@@ -67,6 +71,10 @@ export class CorruptionCheck {
   readonly #timers: Timer[] = [];
   /** The newest compaction whose hash all members have confirmed. */
   #checkedRevision = 0;
+  /** The compaction whose hashes have last raised the alarm. */
+  #reportedRevision = 0;
+  /** A peer that lacks the hash of its latest compaction, as after a restart, scans its database for each request. */
+  #rescan: { readonly revision: number; readonly backoff: Backoff; dueMs: number } | undefined;
 
   constructor(parts: Parts) {
     this.#parts = parts;
@@ -241,16 +249,21 @@ export class CorruptionCheck {
 
   /** @returns whether older compactions need no check: all members have confirmed this one, or the alarm is raised. */
   async #checkCompaction(checks: LeaderChecks, own: KeyValueHash): Promise<boolean> {
-    const { log } = this.#parts;
+    const { log, clock } = this.#parts;
+    if (this.#rescan?.revision === own.revision && clock.monotonic() < this.#rescan.dueMs) return false;
     const peers = await this.#peerHashes(own.revision);
     if (peers.length === 0) return false;
     let vote = this.#vote(own, peers);
     // A peer that has not compacted yet computed its hash by slightly different rules.
     if (vote.differs) vote = this.#vote(own, await this.#hashesOfCompacted(own.revision));
     if (vote.differs) {
-      this.#reportMinority(checks, own, vote);
+      // The hashes never change. After a repair, or if the corrupt value was compacted, they must not raise the alarm again.
+      if (own.revision === this.#reportedRevision && (await this.#areAllEqual())) this.#checkedRevision = own.revision;
+      else this.#reportMinority(checks, own, vote);
+      this.#reportedRevision = own.revision;
       return true;
     }
+    if (peers.some(({ hash }) => hash?.compactRevision === own.revision)) this.#delayRescan(checks, own.revision);
     const fields = {
       "number-of-peers-checked": vote.hashes.size - 1,
       revision: own.revision,
@@ -266,6 +279,20 @@ export class CorruptionCheck {
     log.info("successfully checked hash on whole cluster", fields);
     this.#checkedRevision = own.revision;
     return true;
+  }
+
+  /** The hash may still appear, because a peer that is compacting responds in the same way. */
+  #delayRescan({ compactionIntervalMs: first }: LeaderChecks, revision: number): void {
+    if (this.#rescan?.revision !== revision)
+      this.#rescan = { revision, backoff: new Backoff({ first: first / 2, max: rescanMsMax }), dueMs: 0 };
+    this.#rescan.dueMs = this.#parts.clock.monotonic() + this.#rescan.backoff.nextMs();
+  }
+
+  /** Whether the current data of every voter equals this member's. */
+  async #areAllEqual(): Promise<boolean> {
+    const own = await hashKv(this.#parts, PRESENT);
+    const { differs, missing } = this.#parts.hashes.compare(own, await this.#counterparts(own));
+    return !differs && missing.size === 0;
   }
 
   /** Logs the peers that have no comparable hash. */
