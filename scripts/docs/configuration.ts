@@ -47,6 +47,7 @@ export function configurationPage(): string {
     ...flagTables,
     "## Feature gates",
     "Set them with `--feature-gates=Name=true,Other=false`. `AllAlpha` and `AllBeta` set every gate of a stage.",
+    "`QUORATE_DEFAULT_FEATURE_GATES`, which the supplied unit sets, takes the same list and replaces the defaults below. It also applies with a configuration file.",
     table(["Gate", "Stage", "Default", "Effect"], gateRows),
     "## Ignored flags",
     `As in etcd, these obsolete flags are accepted with a warning: ${ignoredFlags.map((name) => code(`--${name}`)).join(", ")}.`,

@@ -36,6 +36,9 @@ export const gates = {
 export type GateName = keyof typeof gates;
 export type GateValues = Record<GateName, boolean>;
 
+/** For a unit or chart. Unlike `ETCD_FEATURE_GATES`, it conflicts with no flag, and the operator's settings override it gate by gate. */
+export const defaultGatesVariable = "QUORATE_DEFAULT_FEATURE_GATES";
+
 const gateNames = Object.keys(gates) as GateName[];
 
 /**
@@ -122,12 +125,13 @@ function parseBool(name: string, value: string): boolean {
  * The gates after `--feature-gates` and the 3.5 flags that were given.
  *
  * @param given - flags that were set, by name, with their values.
+ * @param defaults - from {@link defaultGatesVariable}.
  * @throws {Error} when a gate and its 3.5 flag are both set, or a gate needs another.
  */
-export function resolveGates(featureGates: string, given: ReadonlyMap<string, unknown>): GateValues {
+export function resolveGates(featureGates: string, given: ReadonlyMap<string, unknown>, defaults = ""): GateValues {
   const values = Object.fromEntries(gateNames.map((name) => [name, gates[name].default])) as GateValues;
   const chosen = parseFeatureGates(featureGates);
-  Object.assign(values, chosen);
+  Object.assign(values, parseFeatureGates(defaults), chosen);
   for (const name of gateNames) {
     const gate: Gate = gates[name];
     if (gate.formerFlag === undefined || !given.has(gate.formerFlag)) continue;

@@ -25,7 +25,7 @@ import {
 import type { RepositoryLocation } from "../../backup/store/location.ts";
 import { parseConfigFile } from "./config-file.ts";
 import { addEnvironment, variableOf } from "./environment.ts";
-import { resolveGates, formatGates, type GateValues } from "./feature-gates.ts";
+import { defaultGatesVariable, resolveGates, formatGates, type GateValues } from "./feature-gates.ts";
 import { defaultValues, flags, formerNames, type Flag, type FlagName, type FlagValues } from "./flags.ts";
 import { ignoredSettings, overriddenByFile } from "./ignored-settings.ts";
 import { chooseMemoryLimit, type MemoryLimit } from "./memory-limit.ts";
@@ -84,7 +84,7 @@ export function resolveSettings(parsed: ParsedArguments, sources: SettingsSource
   rejectBothNames(given);
   const values = withGiven(given);
   validate({ values, given, fromFile: file !== undefined });
-  const gates = resolveGates(values["feature-gates"], given);
+  const gates = resolveGates(values["feature-gates"], given, sources.environment[defaultGatesVariable]);
   const unsupportedReason = unsupportedFlagError(values, process.versions.node);
   if (unsupportedReason !== undefined) throw new Error(unsupportedReason);
   const restoreSource = restoreSourceOf(values);
