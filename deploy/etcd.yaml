@@ -1,7 +1,11 @@
-# The static pod that kubeadm 1.34 writes to /etc/kubernetes/manifests/etcd.yaml; only the image differs. kubeadm generates this
-# manifest when its ClusterConfiguration contains:
+# The static pod that kubeadm 1.34 writes to /etc/kubernetes/manifests/etcd.yaml; only the image and CompactHashCheck differ. kubeadm
+# generates this manifest when its ClusterConfiguration contains:
 #
-#     etcd: {local: {imageRepository: registry.example.com/quorate, imageTag: 3.6.18-quorate.0.8.0}}
+#     etcd:
+#       local:
+#         imageRepository: registry.example.com/quorate
+#         imageTag: 3.6.18-quorate.0.8.0
+#         extraArgs: [{name: feature-gates, value: "InitialCorruptCheck=true,CompactHashCheck=true"}]
 #
 # To use this file directly, fill in the node's name and address. Scheduled backups need three more flags and a mount for their directory.
 apiVersion: v1
@@ -22,7 +26,7 @@ spec:
         - --cert-file=/etc/kubernetes/pki/etcd/server.crt
         - --client-cert-auth=true
         - --data-dir=/var/lib/etcd
-        - --feature-gates=InitialCorruptCheck=true
+        - --feature-gates=InitialCorruptCheck=true,CompactHashCheck=true
         - --initial-advertise-peer-urls=https://192.168.0.10:2380
         - --initial-cluster=control-plane-1=https://192.168.0.10:2380
         - --key-file=/etc/kubernetes/pki/etcd/server.key

@@ -9,6 +9,7 @@ import { quorateVersion } from "../../src/embed/version.ts";
 import { etcdVersion } from "../../src/membership/version.ts";
 import { CertificateAuthority, certificatesMissing } from "../support/certificates.ts";
 import { citedPages, expectManual } from "../support/manual.ts";
+import { gatesOf, operatorGates } from "../support/operator-gates.ts";
 import { freePorts, program, removeFolder, root, runSync, temporaryFolder } from "../support/process.ts";
 
 interface Probe {
@@ -127,6 +128,21 @@ test("the unit starts the program with what it reads", () => {
   const names = [...variables.matchAll(/ETCD_(\w+)=/g)].map(([, name]) => name.toLowerCase().replaceAll("_", "-"));
   for (const name of names) parseArguments([`--${name}=x`]);
   expect(names).toEqual(["data-dir", "name"]);
+});
+
+test.each(operatorGates)(
+  "the unit compares compaction hashes, unless overridden: $args $env",
+  ({ args, env, gates }) => {
+    const lines = [...file("deploy/etcd.service").matchAll(/^Environment=(.*)$/gm)];
+    const pairs = lines
+      .flatMap(([, line]) => line.split(" "))
+      .map((word) => word.split(/=(.*)/, 2) as [string, string]);
+    expect(gatesOf(args, { ...Object.fromEntries(pairs), ...env })).toMatchObject(gates);
+  },
+);
+
+test("the pod compares hashes at startup and after compactions", () => {
+  expect(gatesOf(container.command.slice(1), {})).toMatchObject({ InitialCorruptCheck: true, CompactHashCheck: true });
 });
 
 test.each<{ name: string; data: string[]; env?: Record<string, string>; dropIn?: string; error?: string }>([

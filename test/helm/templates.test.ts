@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { parse } from "yaml";
 import type { KubeObject } from "../kubernetes/api-client.ts";
+import { gatesOf, operatorGates } from "../support/operator-gates.ts";
 import { removeFolder, root, temporaryFolder } from "../support/process.ts";
 import { argoCdValues, chart, helm, ofKind, setFlags, template } from "./helm.ts";
 
@@ -107,6 +108,23 @@ test("passes scheduling values and extras to the pod", async () => {
     },
   });
 });
+
+// The chart controls the flags, so it supports no configuration file.
+test.each(operatorGates.filter(({ env }) => !("ETCD_CONFIG_FILE" in env)))(
+  "compares compaction hashes, unless overridden: $args $env",
+  async ({ args, env, gates }) => {
+    const extras = { extraArgs: args, extraEnv: Object.entries(env).map(([name, value]) => ({ name, value })) };
+    const flags = Object.entries(extras).map(([name, value]) => `--set-json=${name}=${JSON.stringify(value)}`);
+    const [set] = ofKind(await template(home, ["db", chart, "--set=image=x", ...flags]), "StatefulSet");
+    const pod = set.spec?.["template"] as {
+      spec: { containers: { args: string[]; env: { name: string; value?: string }[] }[] };
+    };
+    const [container] = pod.spec.containers;
+    const gateFlags = container.args.filter((word) => /^--(feature-gates|experimental)/.test(word));
+    const environment = Object.fromEntries(container.env.map(({ name, value = "" }) => [name, value]));
+    expect(gatesOf(gateFlags, environment)).toMatchObject(gates);
+  },
+);
 
 test("applies ahead of the WAL only on request", async () => {
   expect(JSON.stringify(ofKind(await render([]), "StatefulSet"))).not.toContain("--quorate-apply-ahead");

@@ -46,6 +46,7 @@ function buildImage(): void {
 /** Lets kubeadm write certificates and the manifest below `host`. */
 function generatePod(host: string): Container {
   const [imageRepository, imageTag] = shipped.image.split("/etcd:");
+  const extraArgs = [{ name: "feature-gates", value: "InitialCorruptCheck=true,CompactHashCheck=true" }];
   const apiVersion = "kubeadm.k8s.io/v1beta4";
   const documents = [
     {
@@ -58,7 +59,7 @@ function generatePod(host: string): Container {
       apiVersion,
       kind: "ClusterConfiguration",
       kubernetesVersion: shell.run(`${kubeadm} version -o short`).trim(),
-      etcd: { local: { imageRepository, imageTag } },
+      etcd: { local: { imageRepository, imageTag, extraArgs } },
     },
   ];
   shell.run(`mkdir ${host}`);

@@ -114,7 +114,7 @@ podSecurityContext:
   seccompProfile:
     type: RuntimeDefault
 
-# Further flags of etcd, each as --name=value.
+# Further flags of etcd, each as --name=value. Feature gates add to the chart's CompactHashCheck=true, and can override it.
 extraArgs: []
 extraEnv: []
 extraVolumes: []

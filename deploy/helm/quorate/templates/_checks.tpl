@@ -83,3 +83,13 @@ persistence.storageClass: {{ .Values.persistence.storageClass | default "" | quo
   {{- end }}
 {{- end }}
 {{- end }}
+
+{{/* Not empty if etcd would reject --feature-gates=CompactHashCheck=true next to the operator's settings. */}}
+{{- define "quorate.conflictsWithGateFlag" -}}
+{{- range .Values.extraEnv }}
+  {{- if has .name (list "ETCD_FEATURE_GATES" "ETCD_EXPERIMENTAL_COMPACT_HASH_CHECK_ENABLED") }}true{{ end }}
+{{- end }}
+{{- range .Values.extraArgs }}
+  {{- if regexMatch "^--?experimental-compact-hash-check-enabled(=|$)" . }}true{{ end }}
+{{- end }}
+{{- end }}

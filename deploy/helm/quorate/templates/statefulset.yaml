@@ -77,6 +77,10 @@ spec:
             # After `kubectl scale`, the member list omits pods that have data.
             - --quorate-auto-join-dns-name={{ include "quorate.podDomain" . }}
             - --quorate-repair
+            {{- if not (include "quorate.conflictsWithGateFlag" .) }}
+            # A --feature-gates in extraArgs adds to this one, and can override it.
+            - --feature-gates=CompactHashCheck=true
+            {{- end }}
             # A learner whose pod is gone must not block other members from joining.
             - --max-learners=8
             {{- if $roles }}
@@ -145,6 +149,9 @@ spec:
             - {name: ETCDCTL_CACERT, value: /etc/quorate/server/ca.crt}
             - {name: ETCDCTL_CERT, value: /etc/quorate/admin/tls.crt}
             - {name: ETCDCTL_KEY, value: /etc/quorate/admin/tls.key}
+            {{- end }}
+            {{- if include "quorate.conflictsWithGateFlag" . }}
+            - {name: QUORATE_DEFAULT_FEATURE_GATES, value: CompactHashCheck=true}
             {{- end }}
             {{- range .Values.extraEnv }}
             - {{ toJson . }}
