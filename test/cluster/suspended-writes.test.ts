@@ -12,9 +12,8 @@ import { markers } from "../../src/storage/member/file-kinds.ts";
 import { MemberFiles } from "../../src/storage/member/member-files.ts";
 import { Wal } from "../../src/storage/wal/wal.ts";
 import { readWal } from "../../src/storage/wal/wal-reader.ts";
-import { CompactionRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { everyNth } from "../support/counts.ts";
-import { get, propose, put } from "../support/member.ts";
+import { get, put } from "../support/member.ts";
 import { type Machine, VirtualFleet } from "../support/virtual-fleet.ts";
 
 let fleet: VirtualFleet;
@@ -115,9 +114,8 @@ test.each(everyNth(5, cases))(
   "a suspended member of $size $activity, and $ending",
   async ({ activity, ending, size }) => {
     await bootstrap(size);
-    const revision = BigInt(member.store.currentRevision);
-    await fleet.run(propose(member, "compaction", CompactionRequest.encode({ revision, physical: false }).finish()));
     await suspend();
+    expect(member.backend.bufferedBytes).toBeGreaterThan(0);
     await activities[activity]();
     await endings[ending]();
     await expectNoChangeAndNoLoss();
@@ -143,6 +141,17 @@ test("a commit and a proposal that arrive together with the signal wait for its 
   expect(await results).toMatchObject([{ status: "rejected" }, { status: "rejected" }]);
   expect(machine.failure).toBeUndefined();
   await expectNoChangeAndNoLoss();
+});
+
+test("the first commit after a pause waits for one more interval, so that a pending signal precedes it", async () => {
+  await bootstrap(1);
+  const { clock } = machine.platform!;
+  const monotonic = clock.monotonic.bind(clock);
+  clock.monotonic = () => monotonic() + 5_000;
+  await fleet.advance(20_000);
+  expect(member.backend.bufferedBytes).toBeGreaterThan(0);
+  await fleet.advance(20_000);
+  expect(member.backend.bufferedBytes).toBe(0);
 });
 
 test("a remount during the shutdown prevents its last writes", async () => {

@@ -25,6 +25,8 @@ export const batchLimitDefault = 10_000;
 const bufferBytesMaxDefault = 64 << 20;
 /** Writes stop waiting for a copy that has made no progress for this long. */
 const copyStallMs = 2_000;
+/** A tick that is later than this follows a pause of the process. */
+const pauseMsMin = 1_000;
 /** Number of sealed buffers that triggers a commit, because every read must search each of them. */
 export const sealedBuffersMax = 8;
 
@@ -109,7 +111,14 @@ export class Commits {
     this.#batchLimit = options.batchLimit ?? batchLimitDefault;
     this.#bufferBytesMax = options.bufferBytesMax ?? bufferBytesMaxDefault;
     if (options.readOnly !== true) {
-      this.#ticker = clock.setTicker(() => this.#tick(), options.batchIntervalMs ?? batchIntervalMsDefault);
+      const intervalMs = options.batchIntervalMs ?? batchIntervalMsDefault;
+      let tickedMs = clock.monotonic();
+      this.#ticker = clock.setTicker(() => {
+        const lateMs = clock.monotonic() - tickedMs - intervalMs;
+        tickedMs = clock.monotonic();
+        // A signal that arrived during the pause must be handled first: the file may be another process's by now.
+        if (lateMs < pauseMsMin) this.#tick();
+      }, intervalMs);
     }
   }
 
@@ -319,10 +328,6 @@ export class Commits {
     const pace = slicerOf(this.#parts.clock).pace("backend commit");
     // Let the event loop iteration that closed the batch end first.
     await pace.nextSlice();
-    if (this.hold !== undefined) {
-      await this.hold;
-      if (this.#suspension !== undefined) throw this.#suspension;
-    }
     const { beforeStartDBTxn, afterStartDBTxn } = this.#failpoints;
     if (beforeStartDBTxn !== undefined) await beforeStartDBTxn.pass();
     const tx = this.#parts.file.db.begin(true);
@@ -332,6 +337,11 @@ export class Commits {
     const merged = this.#parts.clock.monotonic();
     const { beforeCommit, afterCommit } = this.#failpoints;
     if (beforeCommit !== undefined) await beforeCommit.pass();
+    if (this.hold !== undefined) await this.hold;
+    if (this.hold !== undefined && this.#suspension !== undefined) {
+      tx.rollback();
+      throw this.#suspension;
+    }
     await tx.commit(pace);
     const tree = await pace.run(TreeReader.load(this.#parts.file.db.peek(), this.#parts.buffers.tree));
     if (afterCommit !== undefined) await afterCommit.pass();

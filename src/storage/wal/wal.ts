@@ -220,11 +220,13 @@ export class Wal {
 
   /** Resolves when the entries of all earlier saves are durable, also after {@link close}. @throws the error of a failed write. */
   synced(): Promise<void> {
-    return promised((done) => {
-      if (this.#deferred?.length) this.#deferred.push(() => void this.synced().then(() => done(undefined), done));
-      else if (this.#failure !== undefined || this.#isIdle()) done(this.#failure);
-      else this.#filling.waiters.push(done);
-    });
+    return promised((done) => this.#whenSynced(done));
+  }
+
+  #whenSynced(done: Done): void {
+    if (this.#deferred?.length) this.#deferred.push(() => this.#whenSynced(done));
+    else if (this.#failure !== undefined || this.#isIdle()) done(this.#failure);
+    else this.#filling.waiters.push(done);
   }
 
   /** Records that the state up to `snapshot.index` is in a `.snap` file, which must be durable already. Always fsynced. */
