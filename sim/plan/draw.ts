@@ -253,6 +253,8 @@ function drawFilling(seed: number, fills: DrawOptions["fills"]): Pick<Plan, "fil
     `--quorate-space-history=${pick(random, [2, 10])}s`,
   ];
   if (!hasReserve) return { fillers: seeds(random, 1 + random.below(2)), flags };
+  // The reserve user relies on the compaction of recent history.
+  flags.push("--quorate-space-compact=true");
   // A lagging member may admit a write beyond the limit.
   const reserveUser = { seed: random.uint32(), liveBytesMax: quotaBytes - reserveBytes * 0.9 };
   return { fillers: seeds(random, fills === "reserve" ? 0 : random.below(2)), reserveUser, flags };

@@ -18,6 +18,7 @@ async function start(size: number, ...more: string[]): Promise<void> {
     `--quota-backend-bytes=${quotaBytes}`,
     `--quorate-space-reserve-bytes=${reserveBytes}`,
     `--max-request-bytes=${requestBytes}`,
+    "--quorate-space-compact=true",
     ...more,
   ];
   cluster = await startCluster({ size, clock: "manual", flags });
