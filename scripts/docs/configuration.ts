@@ -61,5 +61,5 @@ function flagRow(name: FlagName): string[] {
   const isDuration = kind.fileType === "time.Duration";
   const type = isDuration ? "duration" : Array.isArray(value) ? "list" : kind.fileType;
   const initial = isDuration ? formatDuration(value as number) : String(value);
-  return [code(`--${name}`) + variable, type, code(initial), plain(help) + key];
+  return [code(`--${name}`) + variable, type, value === undefined ? "unset" : code(initial), plain(help) + key];
 }

@@ -27,6 +27,8 @@ export interface SpaceReport {
   readonly reclaim: ReclaimState;
   /** The revision that was current one retention period ago; 0 if this member does not know it. */
   readonly oldRevision: number;
+  /** That retention period; undefined if the member does not report it. */
+  readonly retentionMs?: number | undefined;
 }
 
 export interface SpaceHandlerParts {
@@ -84,6 +86,7 @@ function parseReport(text: string): SpaceReport {
     limit: fields["limit"] === undefined ? undefined : countOf(fields["limit"]),
     reclaim: reclaim === "wanted" || reclaim === "running" ? reclaim : "none",
     oldRevision: countOf(fields["oldRevision"]),
+    retentionMs: typeof fields["retentionMs"] === "number" ? fields["retentionMs"] : undefined,
   };
 }
 

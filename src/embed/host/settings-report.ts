@@ -11,7 +11,7 @@ import type { FlagName } from "../settings/flags.ts";
 import type { Settings } from "../settings/settings.ts";
 
 export type SettingsReport = Pick<DescribeResponse, "compared" | "mistakes">;
-type Values = Partial<Record<FlagName, string | undefined>>;
+type Values = Partial<Record<FlagName | "quorate-space-compact=true", string | undefined>>;
 
 const mistakesMax = 100;
 /** `Status` has the quota, and `Statistics` the limits file, of earlier releases too. */
@@ -22,7 +22,6 @@ const plainFlags = [
   "max-txn-ops",
   "max-learners",
   "quorate-space-reclaim",
-  "quorate-space-compact",
   "quorate-space-disarm",
 ] as const;
 
@@ -31,10 +30,13 @@ export function settingsReport(
   audit: Pick<AuditLog, "rules" | "warnings"> | undefined,
 ): SettingsReport {
   const { values, member } = settings;
+  const { compacts, historyMs } = member.space;
   const compared: Values = {
     ...Object.fromEntries(plainFlags.map((name) => [name, String(values[name])])),
     "auto-compaction-retention": compactionText(member.autoCompaction),
-    "quorate-space-history": member.space.compacts ? formatDuration(member.space.historyMs) : undefined,
+    "quorate-space-compact": String(compacts !== false),
+    "quorate-space-compact=true": compacts === false ? undefined : presence(compacts === true),
+    "quorate-space-history": compacts === false ? undefined : formatDuration(historyMs),
     "quorate-space-reserve-bytes": String(Math.max(-1, member.space.reserveBytes)),
     "quorate-audit-log": presence(audit !== undefined),
     "quorate-audit-strict": audit && String(values["quorate-audit-strict"]),

@@ -588,6 +588,12 @@ export const flags = {
     [],
     "Additional URLs that serve the metrics and health endpoints.",
   ),
+  "quorate-metrics-prefixes": flag(
+    "Profiling and Monitoring",
+    bool,
+    false,
+    "Show key prefixes in /metrics to every scraper. By default, only a scraper that could read the keys sees them.",
+  ),
 
   logger: flag("Logging", text, "zap", "Logger type; only 'zap' (structured logging) is supported."),
   "log-outputs": flag(
@@ -704,17 +710,17 @@ export const flags = {
     true,
     "Defragment automatically, one member at a time, once the database reaches 80% of the quota.",
   ),
-  "quorate-space-compact": flag(
+  "quorate-space-compact": flag<boolean | undefined>(
     "Space (quorate only)",
     bool,
-    true,
-    "Compact old revisions automatically when the database nears the quota. Set to false to retain all history.",
+    undefined,
+    "Compact automatically near the quota: true in any store, false in none. If unset, only a store of Kubernetes is compacted, or history beyond an explicit --auto-compaction-retention or --quorate-space-history.",
   ),
   "quorate-space-history": flag(
     "Space (quorate only)",
     duration,
     600_000,
-    "History retained by --quorate-space-compact, unless leader election or deletions need the space.",
+    "History that a compaction near the quota retains. Under Kubernetes or with --quorate-space-compact=true, less is retained if leader election or deletions need the space.",
   ),
   "quorate-space-disarm": flag(
     "Space (quorate only)",

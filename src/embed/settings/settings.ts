@@ -104,7 +104,7 @@ export function resolveSettings(parsed: ParsedArguments, sources: SettingsSource
     sources.environment["GOMEMLIMIT"],
     sources.cgroupBytes,
   );
-  const member = toMemberConfig(values, gates, memoryLimit);
+  const member = toMemberConfig(values, gates, memoryLimit, given.has("quorate-space-history"));
   return {
     values,
     gates,
@@ -123,7 +123,8 @@ export function resolveSettings(parsed: ParsedArguments, sources: SettingsSource
 /** A copy of the settings with some flags changed. */
 export function withValues(settings: Settings, changes: Partial<FlagValues>): Settings {
   const values = { ...settings.values, ...changes };
-  return { ...settings, values, member: toMemberConfig(values, settings.gates, settings.memoryLimit) };
+  const { gates, memoryLimit, member } = settings;
+  return { ...settings, values, member: toMemberConfig(values, gates, memoryLimit, member.space.isHistoryExplicit) };
 }
 
 /** Applies the defaults, then the given values, then copies the values of deprecated flags to their successors. */
@@ -189,7 +190,12 @@ function warningsFor(values: FlagValues, gates: GateValues, given: ReadonlyMap<F
   return warnings;
 }
 
-function toMemberConfig(values: FlagValues, gates: GateValues, memoryLimit: MemoryLimit): MemberConfig {
+function toMemberConfig(
+  values: FlagValues,
+  gates: GateValues,
+  memoryLimit: MemoryLimit,
+  isHistoryExplicit: boolean,
+): MemberConfig {
   return memberConfig({
     name: values.name,
     dataDir: values["data-dir"],
@@ -207,6 +213,7 @@ function toMemberConfig(values: FlagValues, gates: GateValues, memoryLimit: Memo
       reclaims: values["quorate-space-reclaim"],
       compacts: values["quorate-space-compact"],
       historyMs: values["quorate-space-history"],
+      isHistoryExplicit,
       disarms: values["quorate-space-disarm"],
       reserveBytes: values["quorate-space-reserve-bytes"],
       volumeReserveBytes: values["quorate-space-volume-reserve-bytes"],

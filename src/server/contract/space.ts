@@ -5,10 +5,12 @@ import type { PutRequest, TxnRequest } from "../../wire/hot/types.ts";
 export interface SpaceConfig {
   /** `reclaim`: return free pages to the file system from 80 % of the quota on, and while the alarm is raised. */
   readonly reclaims: boolean;
-  /** `compact`: old revisions are compacted when the quota is near and no client has compacted. */
-  readonly compacts: boolean;
+  /** `compact`: old revisions are compacted when the quota is near. If undefined, the store and the retention decide. */
+  readonly compacts: boolean | undefined;
   /** `history`: such a compaction retains the revisions of this period. */
   readonly historyMs: number;
+  /** Whether the operator has set `history`, and so a retention. */
+  readonly isHistoryExplicit: boolean;
   /** `disarm`: the alarm is disarmed when every member has free space again. */
   readonly disarms: boolean;
   /**
@@ -22,8 +24,9 @@ export interface SpaceConfig {
 
 export const spaceConfigDefaults: SpaceConfig = {
   reclaims: true,
-  compacts: true,
+  compacts: undefined,
   historyMs: 600_000,
+  isHistoryExplicit: false,
   disarms: true,
   reserveBytes: 0,
   volumeReserveBytes: 0,

@@ -1,11 +1,26 @@
-/** The pure rule for whether the coordinator compacts now, and to which revision. */
-import type { AutoCompaction } from "../contract/config.ts";
+/** The pure rules for which history a member may discard, whether the coordinator compacts now, and to which revision. */
+import type { SpaceReport } from "../../peer/space-handler.ts";
+import type { AutoCompaction, MemberConfig } from "../contract/config.ts";
 import { shares } from "./member-space.ts";
 
 /** Fraction of the limit at which ordinary writes are, or are about to be, rejected. */
 const FULL_SHARE = 0.97;
 /** A compaction, and the commits that free its pages, take some seconds on a busy member. */
 const MINUTES_LEFT_MIN = 1;
+
+/** What a member may compact to free space. `old`: revisions older than the retention. `all`: recent revisions too, as a last resort. */
+export type CompactableHistory = "none" | "old" | "all";
+
+/** Kubernetes expects compactions. In any other store, only the operator can allow the loss of history. */
+export function compactableHistory(
+  { space, autoCompaction }: Pick<MemberConfig, "space" | "autoCompaction">,
+  isKubernetes: boolean,
+): CompactableHistory {
+  if (space.compacts === false) return "none";
+  if (autoCompaction.mode !== "off") return "old";
+  if (space.compacts === true || isKubernetes) return "all";
+  return space.isHistoryExplicit ? "old" : "none";
+}
 
 export interface CompactionNeed {
   /** The space alarm is raised, or writes are rejected because of history. */
@@ -39,6 +54,11 @@ export function compactableRevision(
   const retainedRevisions = autoCompaction.mode === "revision" ? autoCompaction.retentionRevisions : 0;
   const revision = Math.min(need.oldRevision, need.currentRevision - retainedRevisions);
   return revision > Math.max(need.compactRevision, 1) ? revision : undefined;
+}
+
+/** A peer may have run for longer than this member, but its revision counts only if it retains at least as much. */
+export function oldRevisionOf(reports: readonly SpaceReport[], retentionMs: number): number {
+  return Math.max(0, ...reports.map((report) => ((report.retentionMs ?? 0) >= retentionMs ? report.oldRevision : 0)));
 }
 
 /** The retention period of such a compaction. It is never shorter than the configured auto-compaction retention. */

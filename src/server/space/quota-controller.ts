@@ -2,7 +2,7 @@
  * Coordinates the cluster's response to the quota. One member, normally the leader, polls its peers and takes these
  * steps in order until there is free space:
  *
- *     a member's data nears its limit, or the alarm is raised ► compact old revisions
+ *     a member's data nears its limit, or the alarm is raised ► compact old revisions, if that is allowed
  *     files have free pages                                   ► reclaim them, one member at a time, the leader last
  *     all files are well below their limits for a while       ► disarm
  *
@@ -26,7 +26,7 @@ import type { Consensus } from "../consensus/consensus.ts";
 import type { MemberConfig } from "../contract/config.ts";
 import type { EventLog } from "../contract/event-log.ts";
 import { EtcdError } from "../../wire/errors.ts";
-import { revisionToCompact } from "./compaction-rule.ts";
+import { type CompactableHistory, oldRevisionOf, revisionToCompact } from "./compaction-rule.ts";
 import { DisarmRule } from "./disarm-rule.ts";
 import { fileShare, coordinatorOf, type MemberSpace, shares, usedShare } from "./member-space.ts";
 import type { PeerUsage } from "./peer-usage.ts";
@@ -51,6 +51,7 @@ export interface QuotaControllerParts {
   readonly store: Store;
   readonly consensus: Pick<Consensus, "propose" | "proposeAsLeader" | "node" | "isVoter">;
   readonly history: RevisionHistory;
+  readonly compactable: () => CompactableHistory;
   readonly peers: Pick<PeerUsage, "isUpstream" | "poll" | "reclaim">;
   readonly reclaimer: Pick<Reclaimer, "run">;
   /** This member's space report. */
@@ -112,7 +113,7 @@ export class QuotaController {
   /** @returns whether it proposed a compaction. */
   async #compactIfNeeded(members: readonly MemberSpace[], propose: Propose): Promise<boolean> {
     const { config, store, history, clock, log, spaceUsage, describe } = this.#parts;
-    if (!config.space.compacts || store.pendingCompactions > 0) return false;
+    if (this.#parts.compactable() === "none" || store.pendingCompactions > 0) return false;
     const spaces = members.flatMap(({ space }) => space ?? []);
     const revision = revisionToCompact({
       isAlarmRaised: this.#isAlarmRaised || this.#parts.isFullOfHistory(),
@@ -121,7 +122,7 @@ export class QuotaController {
       isOverdue: history.isCompactionOverdue(clock.monotonic()),
       compactRevision: store.compactRevision,
       currentRevision: store.currentRevision,
-      oldRevision: Math.max(...spaces.map(({ oldRevision }) => oldRevision)),
+      oldRevision: oldRevisionOf(spaces, history.retentionMs),
       autoCompaction: config.autoCompaction,
     });
     if (revision === undefined) return false;

@@ -1,6 +1,5 @@
 import { expect, test } from "vitest";
 import { testPlatform } from "../../../test/support/member.ts";
-import { memberConfig } from "../contract/config.ts";
 import { ReserveCompactor } from "./reserve-compactor.ts";
 
 test("writes keep waiting for a finished compaction until its last batch is committed", () => {
@@ -13,7 +12,7 @@ test("writes keep waiting for a finished compaction until its last batch is comm
     whenCompacted: (callback: () => void) => void onCommit.push(callback),
   };
   const compactor = new ReserveCompactor({
-    config: memberConfig({ name: "m1", dataDir: "/data" }),
+    compactable: () => "all",
     reserveBytes: 1_000,
     store,
     log: testPlatform().log,

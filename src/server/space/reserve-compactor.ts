@@ -2,19 +2,19 @@
  * The last resort when the reserve is low: compacts all history, however recent. Every lock renewal and every step of a
  * deletion leaves an old revision, so no fixed reserve lasts until they are older than `--quorate-space-history`.
  *
- * The member that needs the space proposes the compaction. An explicit retention or `--quorate-space-compact=false` forbids it.
+ * The member that needs the space proposes the compaction.
  */
 import { humanSize } from "../../base/human-size.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { EtcdError } from "../../wire/errors.ts";
-import type { MemberConfig } from "../contract/config.ts";
+import type { CompactableHistory } from "./compaction-rule.ts";
 
 /** Less history than this share of the reserve is not worth a compaction. */
 const WORTHWHILE_SHARE = 1 / 32;
 
 export interface ReserveCompactorParts {
-  readonly config: MemberConfig;
+  readonly compactable: () => CompactableHistory;
   readonly reserveBytes: number;
   readonly store: Pick<Store, "currentRevision" | "compactRevision" | "pendingCompactions" | "usage" | "whenCompacted">;
   readonly log: Logger;
@@ -38,10 +38,10 @@ export class ReserveCompactor {
 
   /** Whether a compaction is in progress, or is allowed and would free enough. */
   get canFreeSpace(): boolean {
-    const { config, reserveBytes, store, isAlarmRaised } = this.#parts;
+    const { compactable, reserveBytes, store, isAlarmRaised } = this.#parts;
     if (reserveBytes === 0 || isAlarmRaised()) return false;
     if (this.#isRunning) return true;
-    if (!config.space.compacts || config.autoCompaction.mode !== "off") return false;
+    if (compactable() !== "all") return false;
     return store.currentRevision > store.compactRevision && this.#historyBytes >= reserveBytes * WORTHWHILE_SHARE;
   }
 

@@ -18,7 +18,8 @@ interface Sample {
 }
 
 export class RevisionHistory {
-  readonly #historyMs: number;
+  /** Older revisions may be compacted. */
+  readonly retentionMs: number;
   /** Ascending. Once any sample is older than the retention period, the first is the newest such sample. */
   readonly #samples: Sample[] = [];
   readonly #gapsMs: number[] = [];
@@ -29,9 +30,8 @@ export class RevisionHistory {
   #freedBytes = 0;
   #hasSeenCompaction = false;
 
-  /** @param historyMs - the retention period. Older revisions may be compacted. */
-  constructor(historyMs: number) {
-    this.#historyMs = historyMs;
+  constructor(retentionMs: number) {
+    this.retentionMs = retentionMs;
   }
 
   /** @param atMs - monotonic, never less than before. */
@@ -40,23 +40,23 @@ export class RevisionHistory {
     this.#historyBytes = historyBytes;
     this.#observeCompaction(atMs, compactRevision);
     const last = this.#samples.at(-1);
-    if (last === undefined || atMs - last.atMs >= Math.min(SAMPLE_MS, this.#historyMs / 4)) {
+    if (last === undefined || atMs - last.atMs >= Math.min(SAMPLE_MS, this.retentionMs / 4)) {
       this.#samples.push({ atMs, revision, supersededBytes: this.#freedBytes + historyBytes });
     }
-    const oldestNeeded = atMs - this.#historyMs;
+    const oldestNeeded = atMs - this.retentionMs;
     while (this.#samples.length > 1 && this.#samples[1].atMs <= oldestNeeded) this.#samples.shift();
   }
 
-  /** A revision that was the newest {@link #historyMs} ago or earlier; 0 while none is known to be that old. */
+  /** A revision that was the newest {@link retentionMs} ago or earlier; 0 while none is known to be that old. */
   oldRevision(nowMs: number): number {
     const first = this.#samples.at(0);
-    return first !== undefined && nowMs - first.atMs >= this.#historyMs ? first.revision : 0;
+    return first !== undefined && nowMs - first.atMs >= this.retentionMs ? first.revision : 0;
   }
 
   /** How long until more than `bytes` of the present history are old enough to be compacted. */
   msUntilCompactable(nowMs: number, bytes: number): number {
     const sample = this.#samples.find(({ supersededBytes }) => supersededBytes - this.#freedBytes > bytes);
-    return Math.max(0, (sample?.atMs ?? nowMs) + this.#historyMs - nowMs);
+    return Math.max(0, (sample?.atMs ?? nowMs) + this.retentionMs - nowMs);
   }
 
   /**

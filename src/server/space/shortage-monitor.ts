@@ -5,6 +5,7 @@ import type { Logger } from "../../platform/logger.ts";
 import type { MemberState } from "../apply/state.ts";
 import type { MemberConfig } from "../contract/config.ts";
 import type { SpaceShortage } from "../contract/space.ts";
+import type { CompactableHistory } from "./compaction-rule.ts";
 import type { RevisionHistory } from "./revision-history.ts";
 import type { Headroom } from "./headroom.ts";
 import { fitsCopy } from "./reclaim-rule.ts";
@@ -19,6 +20,7 @@ export interface ShortageMonitorParts {
   readonly headroom: Headroom;
   readonly volume: Pick<VolumeMonitor, "freeBytes">;
   readonly history: RevisionHistory;
+  readonly compactable: () => CompactableHistory;
   readonly clock: Clock;
   readonly log: Logger;
   /** Log fields about the database and the shortage. */
@@ -41,16 +43,16 @@ export class ShortageMonitor {
 
   /** Undefined if a large ordinary write would be accepted. */
   current(): SpaceShortage | undefined {
-    const { config, state, headroom, volume, history, clock } = this.#parts;
+    const { config, state, headroom, volume, history, compactable, clock } = this.#parts;
     const { alarms, backend, quota, store } = state;
-    const { compacts, reclaims, disarms } = config.space;
+    const { reclaims, disarms } = config.space;
     const costBytes = Math.max(this.#rejectedBytes, Math.min(config.maxRequestBytes, quota.reserveBytes / 4));
     const demand = { costBytes, writeClass: "ordinary" } as const;
     const obstacle = headroom.exceededLimit(demand);
     const isAlarmRaised = alarms.isRaised(AlarmType.NoSpace);
     if (obstacle === undefined && !isAlarmRaised) return undefined;
     const excessBytes = headroom.excessBytes(demand);
-    const isScheduled = compacts && config.autoCompaction.mode !== "revision";
+    const isScheduled = compactable() !== "none" && config.autoCompaction.mode !== "revision";
     return explainShortage({
       obstacle,
       isAlarmRaised,

@@ -3,6 +3,7 @@ import { formatDuration } from "../../base/duration.ts";
 import { humanSize } from "../../base/human-size.ts";
 import type { SpaceShortage } from "../contract/space.ts";
 import type { Obstacle } from "./headroom.ts";
+import { shares } from "./member-space.ts";
 
 export interface ShortageFacts {
   /** Undefined if only the alarm rejects writes. */
@@ -53,9 +54,16 @@ export function explainShortage(facts: ShortageFacts): SpaceShortage {
 
 function explainQuota(facts: ShortageFacts): SpaceShortage {
   const { obstacle, historyBytes, excessBytes } = facts;
+  if (obstacle !== "data" && keepsAlarmRaised(facts)) return history(facts);
   if (obstacle === "file") return freePages(facts);
   if (obstacle === undefined) return alarmOnly(facts);
   return historyBytes > excessBytes ? history(facts) : liveData(facts);
+}
+
+/** Whether history prevents the automatic disarming, even after a defragmentation. */
+function keepsAlarmRaised({ isAlarmRaised, usedBytes, limitBytes, historyBytes }: ShortageFacts): boolean {
+  const excessBytes = usedBytes - shares.compact * limitBytes;
+  return isAlarmRaised && excessBytes >= 0 && historyBytes > excessBytes;
 }
 
 function history(facts: ShortageFacts): SpaceShortage {
@@ -64,10 +72,11 @@ function history(facts: ShortageFacts): SpaceShortage {
     cause: "history",
     reason: `${usage(facts)}; ${humanSize(historyBytes)} are history (deleted and overwritten values), which only a compaction frees`,
     // quorate defrag compacts only after its health check, so a refused defragmentation costs no history.
-    command: isAlarmRaised || isFileAtQuota ? `${defrag(facts)} --compaction` : compaction(facts),
+    command: isAlarmRaised || isFileAtQuota ? `${defrag(facts)} --compaction` : compactionCommand(facts.revision),
   } as const;
   const andAlarm = isAlarmRaised ? `, and then until ${alarmOnly(facts).until}` : "";
-  if (compactionInMs === undefined) return { ...common, until: `the next compaction${andAlarm}` };
+  if (compactionInMs === undefined)
+    return { ...common, until: `the next compaction, which is not scheduled${andAlarm}` };
   const seconds = Math.ceil(compactionInMs / 1_000);
   const time = new Date(nowMs + compactionInMs).toISOString().replace(/\.\d+/, "");
   const until = `the automatic compaction, due by ${time} (in ${formatDuration(seconds * 1_000)})${andAlarm}`;
@@ -110,7 +119,7 @@ function usage({ usedBytes, limitBytes }: ShortageFacts): string {
   return `${humanSize(usedBytes)} are in use and ordinary writes are limited to ${humanSize(limitBytes)}`;
 }
 
-function compaction({ revision }: ShortageFacts): string {
+export function compactionCommand(revision: number): string {
   return withLongTimeout(`etcdctl compaction --physical ${revision}`);
 }
 

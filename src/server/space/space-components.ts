@@ -11,7 +11,8 @@ import { peerDialTimeoutMs } from "../cluster/peers.ts";
 import type { MemberContext } from "../consensus/member-context.ts";
 import type { SpaceUsage } from "../contract/member.ts";
 import type { SpaceCounters, SpaceGate } from "../contract/space.ts";
-import { historyToKeepMs } from "./compaction-rule.ts";
+import { type CompactableHistory, compactableHistory, historyToKeepMs } from "./compaction-rule.ts";
+import { KubernetesStore } from "./kubernetes-store.ts";
 import { PeerUsage } from "./peer-usage.ts";
 import { MemberPrefixQuotas } from "./prefix/prefix-quotas.ts";
 import { Reclaimer } from "./reclaimer.ts";
@@ -48,6 +49,7 @@ export class SpaceComponents {
   readonly #monitor: ShortageMonitor;
   readonly #compactor: ReserveCompactor;
   readonly #history: RevisionHistory;
+  readonly #kubernetes: KubernetesStore;
   readonly #reclaimer: Reclaimer;
   readonly #controller: QuotaController;
   readonly #dialer: HttpDialer;
@@ -71,19 +73,22 @@ export class SpaceComponents {
     const headroom = new Headroom({ backend, quota, volume: this.#volume, inFlightBytes });
     this.#headroom = headroom;
     this.#history = new RevisionHistory(historyToKeepMs(space.historyMs, config.autoCompaction));
+    this.#kubernetes = new KubernetesStore(store, clock);
+    const compactable = (): CompactableHistory => compactableHistory(config, this.#kubernetes.isDetected);
     const monitor = new ShortageMonitor({
       config,
       state: parts.state,
       headroom,
       volume: this.#volume,
       history: this.#history,
+      compactable,
       clock,
       log,
       describe,
     });
     this.#monitor = monitor;
     this.#compactor = new ReserveCompactor({
-      config,
+      compactable,
       reserveBytes: quota.reserveBytes,
       store,
       log,
@@ -103,6 +108,7 @@ export class SpaceComponents {
       clock,
       log: memberLog.withCaller("server/space/prefix/prefix-quotas.ts"),
       history: this.#history,
+      compactable,
       compact: (revision) => this.#controller.compact(revision),
     });
     this.#reclaimer = new Reclaimer({
@@ -136,6 +142,7 @@ export class SpaceComponents {
       store,
       consensus,
       history: this.#history,
+      compactable,
       peers: this.peers,
       reclaimer: this.#reclaimer,
       report: () => this.#report(),
@@ -165,6 +172,7 @@ export class SpaceComponents {
       if (!this.#volume.isPolling) void this.#volume.poll().then(() => this.#parts.walVolume.poll());
     };
     pollVolume();
+    this.#kubernetes.tick();
     lifecycle.every(VOLUME_MS, pollVolume);
     lifecycle.every(TICK_MS, () => this.#tick());
   }
@@ -183,6 +191,7 @@ export class SpaceComponents {
 
   stop(): void {
     this.prefixQuotas.stop();
+    this.#kubernetes.stop();
     this.#reclaimer.stop();
     this.#dialer.close();
   }
@@ -191,6 +200,7 @@ export class SpaceComponents {
     const { base, state } = this.#parts;
     const { currentRevision, compactRevision, usage } = state.store;
     this.#history.observe(base.platform.clock.monotonic(), currentRevision, compactRevision, usage.historyBytes);
+    this.#kubernetes.tick();
     if (this.#headroom.isReserveLow(0)) this.#compactor.observe();
     this.#monitor.tick();
     this.prefixQuotas.tick();
@@ -209,6 +219,7 @@ export class SpaceComponents {
       // Wait for pending compactions, which free more pages.
       reclaim: store.pendingCompactions > 0 ? "none" : this.#reclaimer.state(ordinaryWriteLimit, isAlarmRaised),
       oldRevision: this.#history.oldRevision(base.platform.clock.monotonic()),
+      retentionMs: this.#history.retentionMs,
     };
   }
 

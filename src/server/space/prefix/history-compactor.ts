@@ -9,7 +9,7 @@ import type { Logger } from "../../../platform/logger.ts";
 import type { EtcdError } from "../../../wire/errors.ts";
 import type { MemberConfig } from "../../contract/config.ts";
 import type { QuotaRule } from "../../contract/prefix-quotas.ts";
-import { compactableRevision } from "../compaction-rule.ts";
+import { type CompactableHistory, compactableRevision } from "../compaction-rule.ts";
 import type { RevisionHistory } from "../revision-history.ts";
 import { setBounded } from "./counters.ts";
 import { prefixBytes } from "./rule-table.ts";
@@ -25,6 +25,7 @@ export interface HistoryCompactorParts {
   readonly config: Pick<MemberConfig, "space" | "autoCompaction">;
   readonly store: Pick<Store, "currentRevision" | "compactRevision" | "pendingCompactions">;
   readonly history: Pick<RevisionHistory, "oldRevision">;
+  readonly compactable: () => CompactableHistory;
   readonly clock: Clock;
   readonly log: Logger;
   readonly compact: (revision: number) => Promise<EtcdError | undefined>;
@@ -57,12 +58,12 @@ export class HistoryCompactor {
 
   /** Call every second. */
   async tick(historyBytesOf: (prefix: string) => number): Promise<void> {
-    const { config, store, history, clock, log, compact } = this.#parts;
+    const { config, store, history, compactable, clock, log, compact } = this.#parts;
     const { currentRevision, compactRevision } = store;
     const nowMs = clock.monotonic();
     if (compactRevision !== this.#compactRevision) this.#compactedMs = nowMs;
     this.#compactRevision = compactRevision;
-    if (!config.space.compacts || store.pendingCompactions > 0) return;
+    if (compactable() === "none" || store.pendingCompactions > 0) return;
     if (nowMs - this.#compactedMs < config.space.historyMs / COMPACTIONS_PER_PERIOD) return;
     for (const [prefix, bytesMax] of this.#needs) if (historyBytesOf(prefix) <= bytesMax) this.#needs.delete(prefix);
     if (this.#needs.size === 0) return;

@@ -212,7 +212,7 @@ test.each([
   { kind: "ignore_value", write: pair("/a/k", 0, { ignoreValue: true }), writes: 3 },
   { kind: "a terminating object", write: pair("/a/k", object(500_000, true)), writes: 3 + 4 },
 ])("rewriting $kind stops at the history limit, until old revisions are compacted", async ({ write, writes }) => {
-  const space = { ...spaceConfigDefaults, historyMs: 20_000 };
+  const space = { ...spaceConfigDefaults, historyMs: 20_000, isHistoryExplicit: true };
   const { cluster, follower } = await start([quota("/a/", { liveBytes: 1e6, historyBytes: 2e6 })], { space });
   const { store } = follower.member;
   const lease = "/a/leases/kube-system/leader";

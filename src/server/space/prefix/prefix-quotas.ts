@@ -58,7 +58,7 @@ export class MemberPrefixQuotas implements PrefixQuotas {
     this.#slicer = slicerOf(clock);
     this.#compactor = new HistoryCompactor(parts);
     this.#admission = new PrefixAdmission({ store, meter: this.#slicer.meter, compactor: this.#compactor });
-    this.#violations = new ViolationLog(clock, log);
+    this.#violations = new ViolationLog(store, clock, log);
     this.#overdrafts = new Overdrafts(store);
     this.#state = this.#stateOf([]);
   }

@@ -2,9 +2,11 @@
 import { compareBytes } from "../../../base/bytes.ts";
 import { humanSize } from "../../../base/human-size.ts";
 import { printableKey } from "../../../base/printable-key.ts";
+import type { Store } from "../../../mvcc/store.ts";
 import type { Clock } from "../../../platform/clock.ts";
 import type { Logger } from "../../../platform/logger.ts";
 import type { QuotaRejection, QuotaRule } from "../../contract/prefix-quotas.ts";
+import { compactionCommand } from "../shortage.ts";
 import type { Violation } from "./admission.ts";
 import { prefixBytes } from "./rule-table.ts";
 
@@ -19,11 +21,13 @@ interface Entry {
 }
 
 export class ViolationLog {
+  readonly #store: Pick<Store, "currentRevision">;
   readonly #clock: Clock;
   readonly #log: Logger;
   readonly #byName = new Map<string, Entry>();
 
-  constructor(clock: Clock, log: Logger) {
+  constructor(store: Pick<Store, "currentRevision">, clock: Clock, log: Logger) {
+    this.#store = store;
     this.#clock = clock;
     this.#log = log;
   }
@@ -67,6 +71,8 @@ export class ViolationLog {
       used: format(used[resource]),
       requested: format(charge[resource]),
       "writes-total": entry.writes,
+      ...(rule.isEnforced &&
+        resource === "historyBytes" && { "to-end-it-now": compactionCommand(this.#store.currentRevision) }),
     });
   }
 }

@@ -6,6 +6,7 @@ import type { QuotaPrefixReport, QuotaReport } from "../quota-types.ts";
 import { connected } from "../shell.ts";
 import { duration, percent, size } from "../text.ts";
 import type { Step } from "../types.ts";
+import { compactSteps } from "./history.ts";
 import { change, type Draft, hostOf, inspect, thisMachine } from "./remedies.ts";
 
 const shareMax = 0.8;
@@ -101,7 +102,11 @@ export function checkPrefixQuotas(observation: Observation): Draft[] {
       advice: isHistory
         ? "Only a compaction frees history. Find the client that rewrites these keys, or raise the history limit."
         : "Delete keys below the prefix, or raise its quota.",
-      steps: [usageStep(observation), change("low", "every member", "Raise the quota in the limits file.", reloaded)],
+      steps: [
+        usageStep(observation),
+        change("low", "every member", "Raise the quota in the limits file.", reloaded),
+        ...(isHistory && isEnforced ? compactSteps(observation) : []),
+      ],
     };
   });
 }

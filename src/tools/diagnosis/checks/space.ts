@@ -167,7 +167,9 @@ function checkQuota(observation: Observation): Draft[] {
           const quota = quotaBytes === Infinity ? "no quota" : `quota ${size(quotaBytes)}`;
           return `${name}: file ${size(dbBytes)}, ${size(dbBytesInUse)} in use, ${quota}`;
         }),
-        ...[contents, shortage?.reason].flatMap((text) => (text ? [printableText(text)] : [])),
+        ...[contents, shortage?.reason, shortage && `writes are rejected until ${shortage.until}`].flatMap((text) =>
+          text ? [printableText(text)] : [],
+        ),
       ],
       advice: "Free space, or raise the quota.",
       steps: freeSpaceSteps(
