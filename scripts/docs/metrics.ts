@@ -37,7 +37,7 @@ const notes: readonly (readonly [pattern: RegExp, note: string])[] = [
   [/^process_network_/, "Counts the whole network namespace. Linux only."],
   [/^(process_virtual_memory_|process_.*_fds$|os_fd_)/, "Linux only."],
   [/^grpc_server_handling_seconds$/, "Requires `--metrics=extensive`."],
-  [/^quorate_usage_prefix_/, "Absent while authentication is enabled."],
+  [/^quorate_usage_prefix_/, "Only for [some scrapers](../operations/monitoring.md#key-prefixes)."],
 ];
 
 /** Label names that reading the placeholder does not reveal. */
@@ -74,7 +74,7 @@ function metricRow(metric: MetricDefinition): string[] {
 function labelsOf({ name, read }: MetricDefinition): readonly string[] {
   const declared = declaredLabels.find(([pattern]) => pattern.test(name));
   if (declared !== undefined) return declared[1];
-  const samples = read();
+  const samples = read({ showsPrefixes: false });
   if (!Array.isArray(samples)) return [];
   if (samples.length === 0) throw new Error(`add the labels of ${name} to declaredLabels in scripts/docs/metrics.ts`);
   return [...new Set(samples.flatMap(({ labels }: Sample) => Object.keys(labels ?? {})))].sort();

@@ -1,6 +1,7 @@
 /** Fetches the metrics of one of the proxy's members. */
 import { Url } from "../base/url.ts";
 import { parseEndpoint, usesTls } from "../client/endpoint.ts";
+import { withoutPrefixLabels } from "../http-api/metrics/prefix-labels.ts";
 import type { Dial } from "../http1/client.ts";
 import { getOnce } from "../http1/fetch.ts";
 import type { Platform } from "../platform/platform.ts";
@@ -13,7 +14,7 @@ const base = Url.parse("http://member");
 
 /**
  * @param tls - settings for endpoints that use TLS, if any.
- * @returns the response body.
+ * @returns the response body without key prefixes: the proxy's listeners may be less protected than the member's.
  * @throws {Error} if the request fails or the status is not 200.
  */
 export async function fetchMemberMetrics(
@@ -31,5 +32,5 @@ export async function fetchMemberMetrics(
     });
   const { head, body } = await getOnce(platform, { base, host: endpoint.authority, path, dial, timeoutMs });
   if (head.status !== 200) throw new Error(`GET ${path} from ${endpoint.authority} returned status ${head.status}`);
-  return body;
+  return Buffer.from(withoutPrefixLabels(Buffer.from(body).toString()));
 }

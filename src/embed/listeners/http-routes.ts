@@ -22,6 +22,7 @@ import { HttpServer, type Routes } from "../../http-api/server.ts";
 import { versionHandler } from "../../http-api/version.ts";
 import { formatVersion } from "../../membership/version.ts";
 import type { Logger } from "../../platform/logger.ts";
+import type { TlsIdentity } from "../../platform/network.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { HostSource } from "../../server/contract/host.ts";
 import type { Member } from "../../server/contract/member.ts";
@@ -66,13 +67,12 @@ export class HttpRoutes {
       quorateVersion,
       disk,
     });
-    const handlers = this.#statusHandlers(healthBeforeStart);
-    this.metrics = new HttpServer({ clock, handlers });
+    this.metrics = new HttpServer({ clock, handlers: this.#statusHandlers(healthBeforeStart, false) });
     this.client = new HttpServer({
       clock,
       access: this.#accessRules(),
       isOpening: true,
-      ...this.#clientRoutes(handlers),
+      ...this.#clientRoutes(healthBeforeStart),
     });
   }
 
@@ -82,9 +82,9 @@ export class HttpRoutes {
     this.#attachMetrics({ member, services, grpc, backups: undefined });
     // Linearizable reads succeed before the member has published its attributes, and before auto-join has promoted it.
     const isHeld = (): boolean => !this.#isComplete;
-    const handlers = this.#statusHandlers(memberHealth(member, isHeld));
-    this.metrics.setRoutes({ handlers });
-    this.client.setRoutes({ isOpening: true, ...this.#clientRoutes(handlers) });
+    const health = memberHealth(member, isHeld);
+    this.metrics.setRoutes({ handlers: this.#statusHandlers(health, false) });
+    this.client.setRoutes({ isOpening: true, ...this.#clientRoutes(health) });
   }
 
   /** Call when the member is ready. Adds the remaining routes. */
@@ -92,7 +92,7 @@ export class HttpRoutes {
     const { member, grpc, backups } = served;
     this.#isComplete = true;
     if (backups !== undefined) this.#attachMetrics(served);
-    const routes = this.#clientRoutes(this.#statusHandlers(memberHealth(member)));
+    const routes = this.#clientRoutes(memberHealth(member));
     if (!this.#settings.values["enable-grpc-gateway"]) {
       this.client.setRoutes(routes);
       return;
@@ -106,18 +106,23 @@ export class HttpRoutes {
     });
   }
 
-  /** The current body of `/metrics`, or the part that `prefixes` select. */
+  /** The current body of `/metrics` without key prefixes, or the part that `prefixes` select. */
   metricsText(prefixes?: readonly string[]): string {
     return this.#metricsHandler.registry().text(prefixes);
   }
 
-  #statusHandlers(source: HealthSource): Map<string, Handler> {
-    return healthHandlers(source, this.#health, this.#log).set("/metrics", this.#metricsHandler.handler);
+  /** @param isGrpcPort - whether the handlers are served on the port of the gRPC API. */
+  #statusHandlers(source: HealthSource, isGrpcPort: boolean): Map<string, Handler> {
+    // By default, only a scraper that could read the keys themselves sees their prefixes.
+    const showsPrefixes = (tls: TlsIdentity | undefined): boolean =>
+      this.#settings.values["quorate-metrics-prefixes"] ||
+      (this.#member?.auth.isEnabled === false && (isGrpcPort || tls?.verified === true));
+    return healthHandlers(source, this.#health, this.#log).set("/metrics", this.#metricsHandler.handler(showsPrefixes));
   }
 
-  #clientRoutes(statusHandlers: ReadonlyMap<string, Handler>): Routes {
+  #clientRoutes(health: HealthSource): Routes {
     const member = this.#member;
-    const handlers = new Map(statusHandlers);
+    const handlers = this.#statusHandlers(health, this.#settings.values["listen-client-http-urls"].length === 0);
     handlers.set(
       "/version",
       versionHandler(() => versions(member)),

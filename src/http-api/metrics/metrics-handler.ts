@@ -1,7 +1,8 @@
 /** The `/metrics` handler. */
 import { gzip } from "node:zlib";
 import type { Disk } from "../../platform/disk.ts";
-import type { Handler } from "../handler.ts";
+import type { TlsIdentity } from "../../platform/network.ts";
+import type { Handler, HandlerRequest, HandlerResponse } from "../handler.ts";
 import type { AuditCounters } from "../../server/contract/audit.ts";
 import type { BackupCounters } from "../../server/contract/backup-counters.ts";
 import type { HostSource } from "../../server/contract/host.ts";
@@ -12,7 +13,7 @@ import { registerGrpcMetrics, type GrpcCounters } from "./grpc-metrics.ts";
 import { registerEarlyMetrics, registerMemberMetrics, type MemberMetricsSources } from "./member-metrics.ts";
 import { type NetworkMetricsSources, registerNetworkMetrics } from "./network-metrics.ts";
 import { registerLegacyMetrics } from "./legacy-metrics.ts";
-import { contentType, MetricsRegistry } from "./registry.ts";
+import { contentType, MetricsRegistry, type Scrape } from "./registry.ts";
 import { registerRuntimeMetrics } from "./runtime-metrics.ts";
 import { registerSpaceMetrics } from "./space-metrics.ts";
 import { registerPrefixQuotaMetrics } from "./prefix-quota-metrics.ts";
@@ -83,9 +84,14 @@ export class MetricsHandler {
     };
   }
 
-  readonly handler: Handler = (request, response) => {
+  /** @param showsPrefixes - whether the scraper on this connection may see key prefixes. */
+  handler(showsPrefixes: (tls: TlsIdentity | undefined) => boolean): Handler {
+    return (request, response, _url, tls) => this.#serve(request, response, { showsPrefixes: showsPrefixes(tls) });
+  }
+
+  #serve(request: HandlerRequest, response: HandlerResponse, scrape: Scrape): void {
     this.#inFlight++;
-    const text = this.registry().text();
+    const text = this.registry().text(undefined, scrape);
     this.#inFlight--;
     this.#requests++;
     const headers = { "Content-Type": contentType };
@@ -103,7 +109,7 @@ export class MetricsHandler {
       response.writeHead(200, { ...headers, "Content-Encoding": "gzip" });
       response.end(compressed);
     });
-  };
+  }
 
   registry(): MetricsRegistry {
     this.#registry ??= this.#createRegistry();

@@ -1,10 +1,10 @@
 /**
- * `quorate_prefix_quota_*` and `quorate_limits_file_*`, as of the last measurement. `/metrics` is unauthenticated, so while
- * authentication is enabled the `prefix` label is omitted, and a per-child quota shows only its fullest child.
+ * `quorate_prefix_quota_*` and `quorate_limits_file_*`, as of the last measurement. For a scraper that may not see
+ * key prefixes, the `prefix` label is omitted, and a per-child quota shows only its fullest child.
  */
-import { printableKey } from "../../base/printable-key.ts";
 import type { Member } from "../../server/contract/member.ts";
 import type { QuotaUsage } from "../../server/contract/prefix-quotas.ts";
+import { prefixLabel } from "./prefix-labels.ts";
 import type { Labels, MetricsRegistry, Sample } from "./registry.ts";
 
 const resources = [
@@ -15,7 +15,7 @@ const resources = [
 
 export function registerPrefixQuotaMetrics(
   registry: MetricsRegistry,
-  { prefixQuotas: quotas, auth }: Pick<Member, "prefixQuotas" | "auth">,
+  { prefixQuotas: quotas, store }: Pick<Member, "prefixQuotas" | "store">,
 ): void {
   registry.gauge("quorate_limits_file_info", "1, with the fingerprint of the limits in effect.", () =>
     quotas.limits === undefined ? [] : [{ labels: { fingerprint: quotas.limits.fingerprint }, value: 1 }],
@@ -34,7 +34,10 @@ export function registerPrefixQuotaMetrics(
   registry.gauge(
     "quorate_prefix_quota_used",
     "Usage against quorate_prefix_quota_limit, for the prefix or its fullest children.",
-    () => quotas.latest.flatMap((usage) => usedSamples(usage, !auth.isEnabled)),
+    ({ showsPrefixes }) =>
+      quotas.latest.flatMap((usage) =>
+        usedSamples(usage, (used) => (showsPrefixes ? prefixLabel(store, used) : undefined)),
+      ),
   );
   registry.counter(
     "quorate_prefix_quota_exceeded_total",
@@ -52,12 +55,15 @@ function limited({ rule }: QuotaUsage): (typeof resources)[number][] {
 }
 
 /** A series must be unique, so of the prefixes with the same label only the fullest is exported. */
-function usedSamples(usage: QuotaUsage, showsPrefixes: boolean): Sample[] {
-  const samples = new Map<string, Sample[]>();
+function usedSamples(
+  usage: QuotaUsage,
+  labelOf: (used: QuotaUsage["prefixes"][number]) => string | undefined,
+): Sample[] {
+  const samples = new Map<string | undefined, Sample[]>();
   for (const used of usage.prefixes) {
-    const prefix = showsPrefixes ? printableKey(used.prefix) : "";
+    const prefix = labelOf(used);
     if (samples.has(prefix)) continue;
-    const labels = { ...labelsOf(usage), ...(showsPrefixes && { prefix }) };
+    const labels = { ...labelsOf(usage), ...(prefix !== undefined && { prefix }) };
     samples.set(
       prefix,
       limited(usage).map(([resource, field]) => ({ labels: { ...labels, resource }, value: used[field] })),

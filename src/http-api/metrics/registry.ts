@@ -27,19 +27,26 @@ export interface Summary {
   readonly count: number;
 }
 
+/** What the reader of the metrics may see. */
+export interface Scrape {
+  readonly showsPrefixes: boolean;
+}
+
+type ReadSamples = (scrape: Scrape) => number | readonly Sample[];
+
 /** A metric as it was registered. */
 export interface MetricDefinition {
   readonly name: string;
   readonly type: "counter" | "gauge" | "histogram" | "summary";
   readonly help: string;
-  readonly read: () => unknown;
+  readonly read: (scrape: Scrape) => unknown;
 }
 
 interface Metric extends MetricDefinition {
   /** The HELP and TYPE lines. */
   readonly head: string;
   /** The sample lines; empty if there are no samples. */
-  readonly lines: () => string;
+  readonly lines: (scrape: Scrape) => string;
 }
 
 export const contentType = "text/plain; version=0.0.4; charset=utf-8; escaping=underscores";
@@ -48,12 +55,12 @@ export class MetricsRegistry {
   readonly #metrics: Metric[] = [];
   #isSorted = true;
 
-  counter(name: string, help: string, read: () => number | readonly Sample[]): void {
-    this.#add({ name, type: "counter", help, read }, () => samples(name, read()));
+  counter(name: string, help: string, read: ReadSamples): void {
+    this.#add({ name, type: "counter", help, read }, (scrape) => samples(name, read(scrape)));
   }
 
-  gauge(name: string, help: string, read: () => number | readonly Sample[]): void {
-    this.#add({ name, type: "gauge", help, read }, () => samples(name, read()));
+  gauge(name: string, help: string, read: ReadSamples): void {
+    this.#add({ name, type: "gauge", help, read }, (scrape) => samples(name, read(scrape)));
   }
 
   histogram(name: string, help: string, read: () => Histogram | readonly Distribution[]): void {
@@ -73,13 +80,13 @@ export class MetricsRegistry {
   }
 
   /** Renders all metrics, or only the samples of those whose names start with one of `prefixes`. */
-  text(prefixes?: readonly string[]): string {
+  text(prefixes?: readonly string[], scrape: Scrape = { showsPrefixes: false }): string {
     if (!this.#isSorted) this.#metrics.sort((one, other) => (one.name < other.name ? -1 : 1));
     this.#isSorted = true;
     let text = "";
     for (const { name, head, lines } of this.#metrics) {
       if (prefixes?.some((prefix) => name.startsWith(prefix)) === false) continue;
-      const body = lines();
+      const body = lines(scrape);
       if (body !== "") text += prefixes === undefined ? head + body : body;
     }
     return text;
@@ -90,7 +97,7 @@ export class MetricsRegistry {
     return this.#metrics;
   }
 
-  #add(definition: MetricDefinition, lines: () => string): void {
+  #add(definition: MetricDefinition, lines: Metric["lines"]): void {
     const { name, type, help } = definition;
     assert(!this.#metrics.some((metric) => metric.name === name), "a metric is registered once");
     const escaped = help.replaceAll("\\", String.raw`\\`).replaceAll("\n", String.raw`\n`);

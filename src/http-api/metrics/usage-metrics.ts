@@ -1,21 +1,14 @@
-/**
- * `quorate_usage_*`: database usage as of the last sample (see `SpaceUsage`).
- *
- * The labels are up to 20 key prefixes, made printable and truncated. `/metrics` is unauthenticated, so they are
- * omitted while authentication is enabled.
- */
-import { printableKey } from "../../base/printable-key.ts";
+/** `quorate_usage_*`: database usage as of the last sample (see `SpaceUsage`), in total and for up to 20 key prefixes. */
 import type { Member, SpaceUsage } from "../../server/contract/member.ts";
+import { prefixLabel } from "./prefix-labels.ts";
 import type { MetricsRegistry, Sample } from "./registry.ts";
 
 const prefixesMax = 20;
 
+type Sources = Pick<Member, "spaceUsage" | "store">;
 type PrefixUsage = NonNullable<SpaceUsage["latest"]>["prefixes"][number];
 
-export function registerUsageMetrics(
-  registry: MetricsRegistry,
-  member: Pick<Member, "spaceUsage" | "store" | "auth">,
-): void {
+export function registerUsageMetrics(registry: MetricsRegistry, member: Sources): void {
   registry.gauge(
     "quorate_usage_live_bytes",
     "Database bytes used by the current revisions of all keys.",
@@ -27,10 +20,9 @@ export function registerUsageMetrics(
     () => member.store.usage.historyBytes,
   );
   const prefixGauge = (name: string, help: string, value: (usage: PrefixUsage) => number): void =>
-    registry.gauge(`quorate_usage_prefix_${name}`, help, () => {
-      const prefixes = member.auth.isEnabled ? [] : (member.spaceUsage.latest?.prefixes ?? []);
-      return samplesOf(prefixes, value);
-    });
+    registry.gauge(`quorate_usage_prefix_${name}`, help, ({ showsPrefixes }) =>
+      showsPrefixes ? samplesOf(member, value) : [],
+    );
   prefixGauge("live_bytes", "quorate_usage_live_bytes for each of the largest prefixes.", ({ liveBytes }) => liveBytes);
   prefixGauge(
     "history_bytes",
@@ -41,11 +33,11 @@ export function registerUsageMetrics(
 }
 
 /** A series must be unique, so if two prefixes have the same truncated text, only the larger one is exported. */
-function samplesOf(prefixes: readonly PrefixUsage[], value: (usage: PrefixUsage) => number): Sample[] {
+function samplesOf({ spaceUsage, store }: Sources, value: (usage: PrefixUsage) => number): Sample[] {
   const samples = new Map<string, Sample>();
-  for (const entry of prefixes) {
-    const prefix = printableKey(entry.prefix);
-    if (!samples.has(prefix)) samples.set(prefix, { labels: { prefix }, value: value(entry) });
+  for (const entry of spaceUsage.latest?.prefixes ?? []) {
+    const prefix = entry.isKey ? undefined : prefixLabel(store, entry);
+    if (prefix !== undefined && !samples.has(prefix)) samples.set(prefix, { labels: { prefix }, value: value(entry) });
     if (samples.size === prefixesMax) break;
   }
   return [...samples.values()];

@@ -16,7 +16,7 @@ const dominantShare = 0.9;
 
 export const kubernetesRule: MainPrefixRule = { isResource, mainPrefix };
 
-function isResource(prefix: Uint8Array): boolean {
+export function isResource(prefix: Uint8Array): boolean {
   return resourcePattern.test(asBuffer(prefix).toString("latin1")) && !isContainer(prefix);
 }
 

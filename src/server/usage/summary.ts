@@ -84,6 +84,11 @@ export function describeUsage({ prefix, share, bytesPerMinute, minutesLeft }: Us
   return parts.join(", ");
 }
 
+/** Replaces the prefix or key in a text of {@link describeUsage}. */
+export function replaceDescribedPrefix(text: string, replace: (prefix: string) => string): string {
+  return text.replace(/(?<=^\S+ % is ).*?(?=(, growing [\w. ]+)?(, full in [\w ]+)?$)/s, replace);
+}
+
 const minutesPerHour = 60;
 const minutesPerDay = 24 * minutesPerHour;
 

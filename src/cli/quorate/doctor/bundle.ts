@@ -1,11 +1,13 @@
-/** The support archive. It is built from statistics and metrics only, which contain no values, flags, passwords or tokens. */
+/** The support archive. It is built from statistics and metrics only, which contain no values, flags, passwords or tokens. Key names are replaced. */
 import { gzipSync } from "node:zlib";
 import { createTar } from "nanotar";
 import { redactUrls } from "../../../base/redact.ts";
+import { withoutPrefixLabels } from "../../../http-api/metrics/prefix-labels.ts";
+import { type CheckOptions, diagnose } from "../../../tools/diagnosis/diagnose.ts";
 import type { Inspector } from "../../../tools/diagnosis/inspector.ts";
 import type { Observation, ObservedMember } from "../../../tools/diagnosis/observation.ts";
-import type { Diagnosis } from "../../../tools/diagnosis/types.ts";
 import { quorateVersion } from "../../../embed/version.ts";
+import { KeyAliases } from "./key-aliases.ts";
 import { diagnosisText } from "./text.ts";
 
 const hourSeconds = 3600;
@@ -15,21 +17,25 @@ const rowsMax = 100;
 export async function createBundle(
   inspector: Inspector,
   observation: Observation,
-  diagnosis: Diagnosis,
+  options: CheckOptions,
 ): Promise<Uint8Array> {
   const [lastHour, history, { members }] = await Promise.all([
     inspector.load({ windowSeconds: hourSeconds, limit: rowsMax }),
     inspector.history(),
     inspector.observe({ windowSeconds: observation.windowSeconds, hasAllMetrics: true }),
   ]);
+  const aliases = new KeyAliases();
+  const load = aliases.load(observation.load);
+  // Findings quote their observation, so they are derived again.
+  const diagnosis = diagnose({ ...observation, load, members: aliases.members(observation.members) }, options);
   const files: [string, string][] = [
     ["doctor.txt", `quorate ${quorateVersion}\n\n${diagnosisText(diagnosis)}`],
     ["diagnosis.json", json(diagnosis)],
-    ["load-last-minute.json", json(observation.load)],
-    ["load-last-hour.json", json(lastHour)],
-    ["history.json", json(history)],
+    ["load-last-minute.json", json(load)],
+    ["load-last-hour.json", json(aliases.load(lastHour))],
+    ["history.json", json(aliases.history(history))],
     ["timeline.json", json(inspector.timeline())],
-    ...members.flatMap(memberFiles),
+    ...aliases.members(members).flatMap(memberFiles),
   ];
   const attrs = { mode: "600", mtime: observation.at };
   return gzipSync(
@@ -43,7 +49,7 @@ function memberFiles({ name, status, health, metrics }: ObservedMember, index: n
   const files: [string, string | undefined][] = [
     ["status.json", status && json(status)],
     ["health.json", health && json({ ...health, history: undefined, metrics: undefined })],
-    ["metrics.txt", metrics?.text],
+    ["metrics.txt", metrics && withoutPrefixLabels(metrics.text)],
   ];
   return files.flatMap(([file, text]) => (text === undefined ? [] : [[`${directory}/${file}`, text]]));
 }

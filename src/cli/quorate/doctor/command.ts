@@ -91,18 +91,19 @@ export async function runDoctor(invocation: Invocation, observe: typeof observeT
     const observation = await observe(inspector, { windowSeconds });
     const revision = Math.max(0, ...observation.members.map(({ status }) => Number(status?.header?.revision ?? 0n)));
     const cluster = { clusterId: clusterIdOf(observation), revision };
-    const diagnosis = diagnose(observation, {
+    const options = {
       consistency: await inspector.compare(observation, { scansUpstream: flags.bool(scanUpstreamFlag.name) }),
       maxBackupAgeMs: flags.duration("max-backup-age"),
       backupDirectory: flags.text("dir") === "" ? undefined : await readBackups(disk, flags, cluster),
       minCertificateValidityMs: flags.duration("min-cert-validity"),
       ownCertificates: await ownCertificates(context),
-    });
+    };
+    const diagnosis = diagnose(observation, options);
     terminal.output.write(isJson ? `${JSON.stringify(diagnosis)}\n` : diagnosisText(diagnosis));
     if (bundlePath !== undefined) {
-      const archive = await createBundle(inspector, observation, diagnosis);
+      const archive = await createBundle(inspector, observation, options);
       await writeNewFile(disk, bundlePath, (file) => file.write(archive, 0));
-      terminal.error.write(`Wrote ${bundlePath}. It names members, users, addresses and key prefixes.\n`);
+      terminal.error.write(`Wrote ${bundlePath}. It names members, users and addresses, but no keys.\n`);
     }
     return diagnosis.findings.at(0)?.severity ?? "info";
   };
