@@ -44,11 +44,18 @@ test("a database full of history accepts writes again automatically, and keeps r
   await cluster.run(cluster.client.put("key0", "after"));
 });
 
-test("history is kept with --quorate-space-compact=false", async () => {
-  const flags = [`--quota-backend-bytes=${quotaBytes}`, "--quorate-space-compact=false", "--quorate-space-history=1s"];
+test.each([
+  {
+    when: "with --quorate-space-compact=false",
+    more: ["--quorate-space-compact=false", "--quorate-space-history=1s"],
+    minutes: 2,
+  },
+  { when: "by default", more: [], minutes: 12 },
+])("history is kept $when", async ({ more, minutes }) => {
+  const flags = [`--quota-backend-bytes=${quotaBytes}`, ...more];
   cluster = await startCluster({ size: 1, clock: "manual", flags });
   await fill((count) => `key${count % 4}`);
-  await cluster.advance(2 * minute);
+  await cluster.advance(minutes * minute);
   expect(await alarms()).toBe(1);
   const { kvs } = await cluster.run(cluster.client.call(methods.range, { key: Buffer.from("key0"), revision: 2n }));
   expect(kvs).toHaveLength(1);

@@ -49,8 +49,7 @@ export function help(): string {
 
 function defaultText(name: FlagName): string {
   const { kind, default: value }: Flag<unknown> = flags[name];
-  if (value === undefined) return "";
-  if (typeof value === "boolean") return value ? " 'true'" : " 'false'";
+  if (kind.isBoolean) return typeof value === "boolean" ? ` '${value}'` : "";
   if (kind.fileType === "time.Duration") return ` '${formatDuration(value as number)}'`;
   return ` '${Array.isArray(value) ? value.join(",") : String(value)}'`;
 }

@@ -1,7 +1,6 @@
 import { expect, test } from "vitest";
 import { propose, put } from "../../../test/support/member.ts";
 import { VirtualCluster } from "../../../test/support/virtual-cluster.ts";
-import type { Store } from "../../mvcc/store.ts";
 import { DeleteRangeRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { KubernetesStore } from "./kubernetes-store.ts";
 
@@ -24,7 +23,7 @@ function many(keyOf: (at: number) => string): Keys {
 async function verdicts(keys: Keys, deleted: string): Promise<boolean[]> {
   const cluster = await VirtualCluster.bootstrap(1);
   const [{ member, platform }] = cluster.members;
-  const kubernetes = new KubernetesStore(member.store as Store, platform.clock);
+  const kubernetes = new KubernetesStore(member.store, platform.clock);
   const check = async (): Promise<boolean> => {
     kubernetes.tick();
     await cluster.scheduler.runFor(1_000);
