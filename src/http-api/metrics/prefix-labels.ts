@@ -1,13 +1,13 @@
 /** The `prefix` label, the only label that is derived from keys. */
 import { compareBytes } from "../../base/bytes.ts";
 import { printableKey } from "../../base/printable-key.ts";
-import type { Store } from "../../mvcc/store.ts";
-import type { PrefixTotals } from "../../mvcc/usage/usage.ts";
+import type { Member } from "../../server/contract/member.ts";
+import type { QuotaUsage } from "../../server/contract/prefix-quotas.ts";
 
 /** @returns undefined if the prefix is also a whole key, or may have been one when it was measured. */
 export function prefixLabel(
-  store: Pick<Store, "firstKey">,
-  { prefix, liveBytes, historyBytes }: PrefixTotals & { readonly prefix: Uint8Array },
+  store: Pick<Member["store"], "firstKey">,
+  { prefix, liveBytes, historyBytes }: QuotaUsage["prefixes"][number],
 ): string | undefined {
   const first = store.firstKey({ from: prefix });
   const hasRows = first !== undefined && compareBytes(first.subarray(0, prefix.length), prefix) === 0;
