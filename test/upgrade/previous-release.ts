@@ -7,6 +7,7 @@ import { removeFolder, root, temporaryFolder } from "../support/process.ts";
 
 /** Newest first. `hasLegacyMarkers`: the release writes files in `member/` that later ones ignore. */
 export const releases = [
+  { version: "0.8.0", commit: "19919d1e", hasChart: true, hasAutoJoin: true, hasLegacyMarkers: false },
   { version: "0.7.0", commit: "813aeac7", hasChart: true, hasAutoJoin: true, hasLegacyMarkers: false },
   { version: "0.6.0", commit: "2cfe350f", hasChart: true, hasAutoJoin: true, hasLegacyMarkers: false },
   { version: "0.5.0", commit: "d45041fa", hasChart: true, hasAutoJoin: true, hasLegacyMarkers: false },
