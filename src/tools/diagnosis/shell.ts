@@ -1,6 +1,7 @@
 /** Builds `etcdctl` and `quorate` command lines that work in the user's shell. */
 import type { ChartPod } from "./chart-pods.ts";
-import { printableEndpoint, shellWord } from "./text.ts";
+import { shellQuote } from "../../base/shell-quote.ts";
+import { printableEndpoint } from "./text.ts";
 
 /** What starts and stops a member. */
 export type Supervisor =
@@ -43,7 +44,7 @@ export function connected(
   const endpoints = (endpoint === undefined ? shell.endpoints : [endpoint].flat()).map(printableEndpoint).join(",");
   if (endpoints === "") return [command, ...shell.flags].join(" ");
   const words = shell.hasEndpointsVariable
-    ? [`ETCDCTL_ENDPOINTS=${shellWord(endpoints)}`, command]
-    : [command, `--endpoints=${shellWord(endpoints)}`];
+    ? [`ETCDCTL_ENDPOINTS=${shellQuote(endpoints)}`, command]
+    : [command, `--endpoints=${shellQuote(endpoints)}`];
   return [...words, ...shell.flags].join(" ");
 }

@@ -2,7 +2,7 @@
 import { chartPodAt, kubectl } from "./chart-pods.ts";
 import type { Observation, ObservedMember } from "./observation.ts";
 import type { Supervisor } from "./shell.ts";
-import { shellWord } from "./text.ts";
+import { shellQuote } from "../../base/shell-quote.ts";
 
 /** A command is absent if the supervisor is unknown. */
 export interface Controls {
@@ -66,7 +66,7 @@ export function controlsOf(supervisor: Supervisor): Controls {
     };
   }
   const scope = supervisor.kind === "systemd-user" ? " --user" : "";
-  const unit = shellWord(supervisor.unit);
+  const unit = shellQuote(supervisor.unit);
   const service = {
     log: `journalctl${scope} --unit ${unit} --lines 50 --no-pager`,
     start: `systemctl${scope} start ${unit}`,
@@ -75,7 +75,7 @@ export function controlsOf(supervisor: Supervisor): Controls {
   };
   if (!("dataDir" in supervisor)) return service;
   // RKE2's crictl is not on the PATH, and its containerd has k3s's socket: https://docs.rke2.io/reference/logging
-  const program = shellWord(`${supervisor.dataDir}/bin/crictl`);
+  const program = shellQuote(`${supervisor.dataDir}/bin/crictl`);
   const crictl = `${program} --runtime-endpoint unix:///run/k3s/containerd/containerd.sock`;
   return { ...service, log: etcdPodLog(crictl), restartPod: restartStaticPod("etcd", crictl) };
 }

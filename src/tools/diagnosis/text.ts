@@ -35,8 +35,6 @@ export function printableError(error: unknown): string {
   return printableText(redactUrls(error instanceof ClientError ? error.description : messageOf(error)));
 }
 
-export { shellQuote as shellWord } from "../../base/shell-quote.ts";
-
 /** `m1`, `m1 and m2`, `m1, m2 and m3` */
 export function listNames(names: readonly string[]): string {
   return names.length <= 1 ? names.join("") : `${names.slice(0, -1).join(", ")} and ${names[names.length - 1]}`;

@@ -6,7 +6,7 @@ import { Channel } from "../../../client/channel.ts";
 import { NodeClock } from "../../../platform/node/clock.ts";
 import { NodeNetwork } from "../../../platform/node/network.ts";
 import { createStderrLogger } from "../../../platform/node/stderr-logger.ts";
-import { shellWord } from "../../../tools/diagnosis/text.ts";
+import { shellQuote } from "../../../base/shell-quote.ts";
 import type { Invocation } from "../../shared/command.ts";
 import { CommandFailure, ExitCode } from "../../shared/failure.ts";
 import type { FlagValues } from "./node-files.ts";
@@ -42,7 +42,7 @@ export async function detectConnection({ flags, terminal }: Invocation, root: st
   const peer = await substitute(chosen.flags, chosen.peers ?? [], timeoutMs);
   const values = Object.entries({ ...chosen.flags, ...(peer !== undefined && { endpoints: peer }) });
   for (const [name, value] of values) flags.set(name, value);
-  const words = values.map(([name, value]) => shellWord(`--${name}=${value}`));
+  const words = values.map(([name, value]) => shellQuote(`--${name}=${value}`));
   const local = `this ${chosen.distribution} node's etcd`;
   const used = peer === undefined ? local : `another member, because ${local} does not respond`;
   terminal.error.write(`Using ${used}: ${printableText(words.join(" "))}\n`);

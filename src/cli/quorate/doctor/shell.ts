@@ -5,7 +5,7 @@ import { join, resolve } from "node:path";
 import { parseEndpoint } from "../../../client/endpoint.ts";
 import { type ChartPod, chartPodAt } from "../../../tools/diagnosis/chart-pods.ts";
 import type { Shell, Supervisor } from "../../../tools/diagnosis/shell.ts";
-import { shellWord } from "../../../tools/diagnosis/text.ts";
+import { shellQuote } from "../../../base/shell-quote.ts";
 import type { ConnectionFlag, Context } from "../../etcdctl/connect.ts";
 
 const unitDirectories = [
@@ -37,8 +37,8 @@ function ownPod(): ChartPod | undefined {
 function flagWord({ name, value }: ConnectionFlag): string[] {
   if (name === "endpoints" || name === "password") return [];
   if (name === "auth-jwt-token") return ['--auth-jwt-token="${TOKEN:?set it to your token}"'];
-  if (name === "user") return [`--user=${shellWord(value.split(":")[0])}`];
-  return [`--${name}=${shellWord(["cacert", "cert", "key"].includes(name) ? resolve(value) : value)}`];
+  if (name === "user") return [`--user=${shellQuote(value.split(":")[0])}`];
+  return [`--${name}=${shellQuote(["cacert", "cert", "key"].includes(name) ? resolve(value) : value)}`];
 }
 
 function localSupervisor({ security, endpoints, distribution }: Context): Supervisor | undefined {

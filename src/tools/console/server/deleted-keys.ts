@@ -7,7 +7,7 @@ import { isUtf8 } from "node:buffer";
 import { ClusterHistory, isCompacted } from "../../history/cluster-history.ts";
 import { replaysWithoutBlocking } from "../../history/key-presence.ts";
 import { connected, type Shell } from "../../diagnosis/shell.ts";
-import { shellWord } from "../../diagnosis/text.ts";
+import { shellQuote } from "../../../base/shell-quote.ts";
 import type { Api, ByteString, DeletedKeys, Value } from "../api.ts";
 import { ApiError } from "./api-error.ts";
 import { intersect, type KeyRange, nameOf, prefixRange, rangeFields, toBytes, toByteString } from "./byte-string.ts";
@@ -106,7 +106,7 @@ function undeleteCommand(shell: Shell, prefix: ByteString, flags: string): strin
   if (prefix === "" || prefix.includes("\0")) return undefined;
   const bytes = Buffer.from(prefix, "latin1");
   const word = isUtf8(bytes)
-    ? shellWord(bytes.toString())
+    ? shellQuote(bytes.toString())
     : `$'${prefix.replace(/[^\w/.-]/g, (byte) => `\\${byte.charCodeAt(0).toString(8).padStart(3, "0")}`)}'`;
   return prefix.startsWith("-")
     ? `${connected({ shell }, `quorate undelete${flags}`)} -- ${word}`

@@ -2,7 +2,8 @@
 import { printableText } from "../../../base/printable-text.ts";
 import { isRunning, nowOf, type Observation, type ObservedMember, startedAtOf } from "../observation.ts";
 import { connected } from "../shell.ts";
-import { counted, duration, listNames, shellWord, utcTime } from "../text.ts";
+import { shellQuote } from "../../../base/shell-quote.ts";
+import { counted, duration, listNames, utcTime } from "../text.ts";
 import type { Step } from "../types.ts";
 import { backupSteps, change, type Draft, inspect, statusStep, thisMachine } from "./remedies.ts";
 
@@ -184,7 +185,7 @@ function checkRetained(
   observation: Observation,
 ): Draft[] {
   const directory = printableText(path);
-  const list = inspect(thisMachine, "List the backups.", `quorate backup list --dir ${shellWord(path)}`);
+  const list = inspect(thisMachine, "List the backups.", `quorate backup list --dir ${shellQuote(path)}`);
   const drop: Draft = {
     check: "revision-drop",
     severity: "info",

@@ -1,6 +1,6 @@
 /** Members that both reach the leader, but not each other. Nothing fails until the leader does. */
 import { nowOf, type Observation, type ObservedMember, peerAddressOf, startedAtOf } from "../observation.ts";
-import { shellWord } from "../text.ts";
+import { shellQuote } from "../../../base/shell-quote.ts";
 import type { Step } from "../types.ts";
 import { change, type Draft, hostOf, inspect, logStep } from "./remedies.ts";
 
@@ -54,6 +54,6 @@ function connectStep(from: ObservedMember, to: ObservedMember): Step {
   const connect = `timeout 5 bash -c ': <"/dev/tcp/$0/$1"'`;
   const command =
     address &&
-    `${connect} ${shellWord(address.host.replace(/^\[|\]$/g, ""))} ${address.port} && echo reachable || echo unreachable`;
+    `${connect} ${shellQuote(address.host.replace(/^\[|\]$/g, ""))} ${address.port} && echo reachable || echo unreachable`;
   return inspect(hostOf(from), `Try to connect to the peer URL of ${to.name}.`, command);
 }

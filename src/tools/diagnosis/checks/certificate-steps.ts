@@ -4,7 +4,7 @@ import type { ConfiguredCertificate } from "../../../wire/gen/quoratepb/host.ts"
 import { kubectlMachine } from "../chart-pods.ts";
 import { addressOf, type Observation, type ObservedMember, peerAddressOf } from "../observation.ts";
 import { controlsOf, restartStaticPod, supervisorOf } from "../supervisor.ts";
-import { shellWord } from "../text.ts";
+import { shellQuote } from "../../../base/shell-quote.ts";
 import type { Step } from "../types.ts";
 import { change, hostOf, inspect, logStep, thisMachine } from "./remedies.ts";
 
@@ -64,12 +64,12 @@ export function renewalSteps(member: ObservedMember, expiring: readonly Use[], o
 
 /** The key stays the same, so only one file changes. */
 function opensslSteps(host: string, { use, path, keyPath, caPath, caKeyPath }: ConfiguredCertificate): Step[] {
-  const [cert, renewed, key] = [path, `${path}.new`, keyPath].map(shellWord);
+  const [cert, renewed, key] = [path, `${path}.new`, keyPath].map(shellQuote);
   const install = (certificates: string): string => replaceCertificates(path, `${path}.old`, certificates);
   const consequence = `Keeps the key, and the previous file as ${printableText(path)}.old. ${noRestart}`;
   const request = `openssl x509 -x509toreq -copy_extensions copy -in ${cert} -signkey ${key}`;
   if (caKeyPath !== "") {
-    const authority = `-CA ${shellWord(caPath)} -CAkey ${shellWord(caKeyPath)} -set_serial "0x$(openssl rand -hex 16)"`;
+    const authority = `-CA ${shellQuote(caPath)} -CAkey ${shellQuote(caKeyPath)} -set_serial "0x$(openssl rand -hex 16)"`;
     // OpenSSL 3.0 signs a certificate directly only if it is self-signed.
     const sign = `${request} | openssl x509 -req -copy_extensions copy ${authority} -days 365 -out ${renewed}`;
     return [
@@ -105,7 +105,7 @@ function opensslSteps(host: string, { use, path, keyPath, caPath, caKeyPath }: C
 }
 
 function matchesKey(path: string, keyPath: string): string {
-  return `test "$(openssl x509 -in ${shellWord(path)} -noout -pubkey)" = "$(openssl pkey -in ${shellWord(keyPath)} -pubout)"`;
+  return `test "$(openssl x509 -in ${shellQuote(path)} -noout -pubkey)" = "$(openssl pkey -in ${shellQuote(keyPath)} -pubout)"`;
 }
 
 /**
@@ -114,7 +114,7 @@ function matchesKey(path: string, keyPath: string): string {
  * @param certificates - a command that prints the new ones.
  */
 function replaceCertificates(path: string, copyPath: string, certificates: string): string {
-  const [cert, copy] = [path, copyPath].map(shellWord);
+  const [cert, copy] = [path, copyPath].map(shellQuote);
   const content = `pem=$(sed -n ${keyBlocks} ${cert} && echo && ${certificates})`;
   return `(${content} && cp -p ${cert} ${copy} && printf '%s\\n' "$pem" >${cert})`;
 }
@@ -183,8 +183,8 @@ export function repairSteps(
       const command = renews ? kubeadmRenewal(path, keyPath) : undefined;
       return change("low", host, printableText(`Put ${wanted} into ${path} and ${keyPath}.`), noRestart, command);
     }
-    const [cert, served] = [path, `${path}.served`].map(shellWord);
-    const address = shellWord(`${listener.host}:${listener.port}`);
+    const [cert, served] = [path, `${path}.served`].map(shellQuote);
+    const address = shellQuote(`${listener.host}:${listener.port}`);
     const fetch = `openssl s_client -connect ${address} -showcerts </dev/null 2>/dev/null | sed -n '/^-----BEGIN CERT/,/^-----END CERT/p' >${served}`;
     const install = replaceCertificates(path, `${path}.rejected`, `cat ${served}`);
     return change(
@@ -205,7 +205,7 @@ function kubeadmRenewal(path: string, keyPath?: string): string | undefined {
   if (keyPath !== undefined && keyPath !== path.replace(/\.crt$/, ".key")) return undefined;
   const [, directory, file] = /^(.*\/pki)\/(.+?\.crt)$/.exec(path) ?? [];
   if (file === undefined || !Object.hasOwn(kubeadmNames, file)) return undefined;
-  const option = directory === kubeadmDirectory ? "" : ` --cert-dir ${shellWord(directory)}`;
+  const option = directory === kubeadmDirectory ? "" : ` --cert-dir ${shellQuote(directory)}`;
   return `kubeadm certs renew ${kubeadmNames[file]}${option}`;
 }
 

@@ -13,7 +13,8 @@ import {
 } from "../observation.ts";
 import { asTable, connected } from "../shell.ts";
 import { controlsOf, supervisorOf } from "../supervisor.ts";
-import { shellWord, size } from "../text.ts";
+import { shellQuote } from "../../../base/shell-quote.ts";
+import { size } from "../text.ts";
 import type { Finding, Risk, Step } from "../types.ts";
 
 /** What a check returns. */
@@ -80,7 +81,7 @@ export function startStep(member: ObservedMember, observation: Observation): Ste
 /** With default flags, a member that was added but has no data would bootstrap a cluster of its own. */
 function joinStep(member: ObservedMember, { members }: Observation): Step {
   const peers = members.filter(isRunning).flatMap(({ peerUrls }) => peerUrls.slice(0, 1));
-  const [join, own] = [peers, member.peerUrls].map((urls) => shellWord(urls.join(",")));
+  const [join, own] = [peers, member.peerUrls].map((urls) => shellQuote(urls.join(",")));
   const action =
     "Unless it is already starting, start it with its own --name, an empty data directory, the voters' TLS and quota flags, " +
     `and --join=${join} --initial-advertise-peer-urls=${own} in place of --initial-cluster. ` +
@@ -123,7 +124,7 @@ export function withProcessId(member: ObservedMember, command: string): string |
 export function replaceStep(member: ObservedMember, observation: Observation, condition: string): Step {
   const { id, name, peerUrls } = member;
   const isPlain = /^\w[\w.-]*$/.test(name);
-  const replacement = shellWord(peerUrls.map((url) => `${isPlain ? name : id}=${url}`).join(","));
+  const replacement = shellQuote(peerUrls.map((url) => `${isPlain ? name : id}=${url}`).join(","));
   const plan = connected(observation, `quorate member replace ${isPlain ? name : id} --with ${replacement} --dry-run`);
   const consequence = "The member is removed from the cluster, and its data directory can never be used again.";
   const pod = supervisorOf(member, observation);
@@ -153,7 +154,7 @@ export function readdStep(member: ObservedMember, observation: Observation, cond
   const endpoint = observation.members.find(
     (other) => other !== member && !other.isLearner && other.status !== undefined,
   )?.endpoint;
-  const flags = `--peer-urls=${shellWord(peerUrls.join(","))}${isLearner ? " --learner" : ""}`;
+  const flags = `--peer-urls=${shellQuote(peerUrls.join(","))}${isLearner ? " --learner" : ""}`;
   const [remove, add] = [`remove ${id}`, `add ${/^\w[\w.-]*$/.test(name) ? name : "NAME"} ${flags}`].map((command) =>
     connected(observation, `etcdctl member ${command}`, endpoint),
   );
@@ -209,13 +210,13 @@ export function downloadSteps({ shell: { pod } }: Observation): Step[] {
 export function backupCommand(observation: Observation, directory: string = backupDirectoryOf(observation)): string {
   const { members } = observation;
   const source = members.find(isLeader) ?? members.find((member) => isRunning(member) && !member.isLearner);
-  const save = connected(observation, `quorate backup save --dir ${shellWord(directory)}`, source?.endpoint);
+  const save = connected(observation, `quorate backup save --dir ${shellQuote(directory)}`, source?.endpoint);
   const bytes = Number(source?.status?.dbSize ?? 0n) + walReserveBytes;
   if (members.every((member) => !hasFullVolume(member) && volumeFreeBytesOf(member) >= bytes)) return save;
   // The directory may be on a member's volume, where the copy would take the space that its WAL needs.
-  const path = shellWord(directory);
+  const path = shellQuote(directory);
   const hasSpace = `test "$(df -Pk ${path} | awk 'NR == 2 { print $4 }')" -gt ${Math.ceil(bytes / 1024)}`;
-  const complaint = shellWord(`The backup needs a volume with ${size(bytes)} free.`);
+  const complaint = shellQuote(`The backup needs a volume with ${size(bytes)} free.`);
   return `mkdir -p -m 700 ${path} && { ${hasSpace} || { echo ${complaint} >&2; false; }; } && ${save}`;
 }
 

@@ -10,7 +10,8 @@ import {
   summarize,
   volumeFreeBytesOf,
 } from "../observation.ts";
-import { listNames, percent, shellWord, size } from "../text.ts";
+import { shellQuote } from "../../../base/shell-quote.ts";
+import { listNames, percent, size } from "../text.ts";
 import {
   concernedMembers,
   type ConsistencyOptions,
@@ -211,7 +212,7 @@ function defragBytesOf({ status }: ObservedMember): number {
 
 function largestDirectoriesStep(member: ObservedMember): Step {
   const { host } = member;
-  const command = host ? `du -xh --max-depth=3 "$(stat -c %m ${shellWord(host.dataDir)})" | sort -h | tail` : "df -h";
+  const command = host ? `du -xh --max-depth=3 "$(stat -c %m ${shellQuote(host.dataDir)})" | sort -h | tail` : "df -h";
   return inspect(hostOf(member), "Find the largest directories on the volume.", command);
 }
 
