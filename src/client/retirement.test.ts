@@ -141,6 +141,19 @@ test.each(retirements.flatMap((retirement) => [false, true].map((isForeign) => (
   },
 );
 
+test("a client that distrusts a proxy's refusal still repeats its login", async () => {
+  const running = await startMember();
+  const options = { streamsMax: 1, retirement: "REFUSED_STREAM", isForeign: true } as const;
+  const { channel, connections } = await startFront(running, options);
+  const client = new Client({ ...channel, distrustsRefusals: true });
+  await running.run(client.call(methods.range, { key }, limit));
+  const login = running.run(client.call(methods.authenticate, { name: "root", password: "secret" }, limit));
+  await expect(login).rejects.toThrow("authentication is not enabled");
+  expect(connections.accepted).toBe(2);
+  await expect(running.run(client.call(methods.put, { key }, limit))).rejects.toThrow("REFUSED_STREAM");
+  client.close();
+});
+
 test("a connection is retired with its last stream identifier, and closed after that stream", async () => {
   const { platform } = await startMember();
   const seen: Retirement[] = [];

@@ -47,6 +47,8 @@ export interface CallOptions {
   readonly advertisedTimeoutMs?: number | undefined;
   /** Replaces the connection's limit. */
   readonly maxReceiveBytes?: number | undefined;
+  /** The call changes no data, so it is exempt from {@link GrpcClientOptions.distrustsRefusals}. */
+  readonly changesNothing?: boolean;
 }
 
 export interface StartedCall {
@@ -179,7 +181,8 @@ export class GrpcClient {
           response = message;
         },
         ended: (error) => {
-          if (error !== undefined) reject(open?.isRefused === true ? this.#refusal(error) : error);
+          if (error !== undefined)
+            reject(open?.isRefused === true && options.changesNothing !== true ? this.#refusal(error) : error);
           else if (response === undefined) {
             const text = "cardinality violation: received no response message from non-server-streaming RPC";
             reject(new GrpcError(Code.Internal, text));

@@ -223,6 +223,8 @@ export class Client {
       connection: () => channel.connection(failoverDeadline, options.signal),
       options: () => ({
         metadata: this.#metadata(options, path !== methods.authenticate.path),
+        // Other reads are repeated after any Unavailable error.
+        changesNothing: path === methods.authenticate.path || path === methods.authStatus.path,
         ...(options.signal === undefined ? {} : { signal: options.signal }),
         ...(deadline === undefined ? {} : { timeoutMs: Math.max(1, deadline - channel.clock.monotonic()) }),
       }),
