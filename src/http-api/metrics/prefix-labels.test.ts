@@ -2,7 +2,6 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { propose, put } from "../../../test/support/member.ts";
 import { VirtualCluster } from "../../../test/support/virtual-cluster.ts";
-import { Metrics } from "../../base/metrics-reader.ts";
 import { CompactionRequest, DeleteRangeRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { withoutPrefixLabels } from "./prefix-labels.ts";
 import { registerPrefixQuotaMetrics } from "./prefix-quota-metrics.ts";
@@ -33,6 +32,8 @@ async function withMetrics(keys: readonly string[], check: (registry: MetricsReg
   check(registry);
 }
 
+const samplesOf = (text: string): string[] => text.split("\n").filter((line) => !line.startsWith("#"));
+
 test("no label is a whole key, and prefixes are shown only on request", async () => {
   const key = fc.string({ unit: fc.constantFrom("a", "b", "/", "/", ":", "1"), minLength: 1, maxLength: 5 });
   let shown = 0;
@@ -42,8 +43,8 @@ test("no label is a whole key, and prefixes are shown only on request", async ()
       const labels = Array.from(text.matchAll(/prefix="([^"]*)"/g), ([, label]) => label);
       shown += labels.length;
       expect(labels.filter((label) => keys.includes(label))).toEqual([]);
-      expect(registry.text() + withoutPrefixLabels(text)).not.toContain('prefix="');
-      expect(new Metrics(withoutPrefixLabels(text)).value("quorate_usage_live_bytes")).toBeGreaterThan(0);
+      expect(registry.text()).not.toContain('prefix="');
+      expect(samplesOf(withoutPrefixLabels(text))).toEqual(samplesOf(registry.text()));
     }),
   );
   await fc.assert(property, { numRuns: 60 });

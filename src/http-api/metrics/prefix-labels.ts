@@ -15,7 +15,19 @@ export function prefixLabel(
   return mayBeKey ? undefined : printableKey(prefix);
 }
 
-/** Removes the samples that have the label, before a member's metrics are passed on. */
+/** Reduces a member's metrics to what it shows without prefixes, before they are passed on: of a quota, only the fullest child. */
 export function withoutPrefixLabels(text: string): string {
-  return text.replaceAll(/(?<=^|\n)quorate_\w+\{(?:[^\n]*,)?prefix="[^\n]*\n?/g, "");
+  const quotaSeries = new Set<string>();
+  return text.replaceAll(
+    /(?<=^|\n)(quorate_\w+)\{([^\n]*)\} (\S+\n?)/g,
+    (line, name: string, labels: string, value: string) => {
+      const pairs = labels.match(/\w+="(?:[^"\\]|\\.)*"/g) ?? [];
+      const others = pairs.filter((pair) => !pair.startsWith("prefix="));
+      if (name !== "quorate_prefix_quota_used") return others.length === pairs.length ? line : "";
+      const series = `${name}{${others.join()}}`;
+      if (quotaSeries.has(series)) return "";
+      quotaSeries.add(series);
+      return `${series} ${value}`;
+    },
+  );
 }
