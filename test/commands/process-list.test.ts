@@ -8,7 +8,16 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vit
 import { methods } from "../../src/client/methods.ts";
 import { enableAuth } from "../client/support.ts";
 import { withClient } from "../support/client.ts";
-import { freePorts, program, removeFolder, root, runSync, ServerProcess, temporaryFolder } from "../support/process.ts";
+import {
+  freePorts,
+  program,
+  removeFolder,
+  root,
+  runAsync,
+  runSync,
+  ServerProcess,
+  temporaryFolder,
+} from "../support/process.ts";
 
 const folder = temporaryFolder();
 afterAll(() => removeFolder(folder));
@@ -65,11 +74,12 @@ describe.skipIf(process.platform !== "linux")("the process list", () => {
 
   // Older versions cannot build them.
   describe.runIf(Number.parseInt(process.versions.node) >= 26)("of single executables", () => {
-    beforeAll(() => {
+    const buildMsMax = 300_000;
+    beforeAll(async () => {
       const args = ["deploy/make-executables.sh", process.execPath, folder, ...lines.map(([name]) => name)];
-      const { code, stderr } = runSync("sh", args, { cwd: root });
+      const { code, stderr } = await runAsync("sh", args, {}, root, buildMsMax);
       expect(code, stderr).toBe(0);
-    });
+    }, buildMsMax);
 
     test.each(lines)("has no secret of %s", (name, line) => expectRedacted(join(folder, name), line));
   });

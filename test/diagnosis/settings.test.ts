@@ -87,13 +87,19 @@ test("doctor reports a mistyped prefix, and an empty child that rejects writes u
   await expectFindings("prefix-quota", [], endpoint);
 });
 
-test("disarm CORRUPT warns only if the members still differ", async () => {
+test("a forced disarm of CORRUPT warns only if the members still differ", async () => {
   const [{ endpoint }, second] = cluster.members;
   const disarm = async (): Promise<string> => {
     await eventually("the alarm is raised", () =>
       withClient(endpoint, (client) => client.call(methods.alarm, { action: 1, alarm: 2, memberID: 10n })),
     );
-    const { exit, stdout, stderr } = await quorate("disarm", "CORRUPT", "-w=json", `--endpoints=${endpoint}`);
+    const { exit, stdout, stderr } = await quorate(
+      "disarm",
+      "CORRUPT",
+      "--force",
+      "-w=json",
+      `--endpoints=${endpoint}`,
+    );
     expect([exit, JSON.parse(stdout)]).toEqual([0, { disarmed: [{ memberId: "a", type: "CORRUPT" }] }]);
     return stderr;
   };
