@@ -20,7 +20,7 @@ export const loadMutations = {
     load: { profile: "quota", operations: ["stall", "stall"], applyAhead: false },
     install: () =>
       wrap(Hold.prototype, "check", function (this: Hold, check, facts) {
-        return check.call(this, { ...facts, replayBytesMax: Math.max(facts.replayBytesMax, facts.databaseBytes) });
+        return check.call(this, { ...facts, replayBytesMax: () => facts.databaseBytes });
       }),
   },
   "ahead-outruns-disk": {

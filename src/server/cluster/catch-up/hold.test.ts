@@ -27,7 +27,7 @@ function run({ databaseBytes, transferSeconds, installSeconds, takenBytes, entry
       end,
       firstIndex: end.index - (24 * MB) / entryBytes,
       databaseBytes,
-      replayBytesMax: Math.max(databaseBytes, 48 * MB),
+      replayBytesMax: () => Math.max(databaseBytes, 48 * MB),
       receivedBytes: isSilent === true ? 0 : second,
     });
     peakBytes = Math.max(peakBytes, hold.lagBytes);
@@ -51,7 +51,7 @@ test.each([
   const end = { index: 100, bytes: 0 };
   const hold = new Hold(end, end, true, 0, 5000);
   const progress = { state, match: 0, next: 1 };
-  const sizes = { databaseBytes: MB, replayBytesMax: MB, receivedBytes: 0 };
+  const sizes = { databaseBytes: MB, replayBytesMax: () => MB, receivedBytes: 0 };
   expect(hold.check({ nowMs: 1000, progress, end, firstIndex: 90, ...sizes })).toBe(outcome);
 });
 
@@ -63,7 +63,7 @@ function factsAt(second: number, match: number, lastIndex: number): HoldFacts {
     end: { index: lastIndex, bytes: lastIndex * MB },
     firstIndex: lastIndex - 4,
     databaseBytes: GB,
-    replayBytesMax: 10 * MB,
+    replayBytesMax: () => 10 * MB,
     receivedBytes: second,
   };
 }
@@ -72,6 +72,18 @@ test("the lag of a follower includes the entries from before its hold", () => {
   const hold = new Hold({ index: 0, bytes: 0 }, { index: 8, bytes: 8 * MB }, false, 0, 5000);
   expect([hold.check(factsAt(1, 4, 14)), hold.lagBytes]).toEqual([undefined, 10 * MB]);
   expect(hold.check(factsAt(2, 4, 15))).toBe("too-slow");
+});
+
+test.each([
+  { follower: "slow", lagEntries: 30, isKept: true },
+  { follower: "slow", lagEntries: 20, isKept: false },
+  { follower: "stopped", lagEntries: 30, isKept: false },
+])("a $follower follower with $lagEntries catch-up entries is kept as by etcd: $isKept", (each) => {
+  const hold = new Hold({ index: 0, bytes: 0 }, { index: 8, bytes: 8 * MB }, false, 0, each.lagEntries);
+  const replayBytesMax: HoldFacts["replayBytesMax"] = ({ isKeptByEtcd }) => (isKeptByEtcd ? GB : 10 * MB);
+  expect(hold.check({ ...factsAt(1, 1, 10), replayBytesMax })).toBeUndefined();
+  const outcome = hold.check({ ...factsAt(7, each.follower === "slow" ? 2 : 1, 30), replayBytesMax });
+  expect(outcome).toBe(each.isKept ? undefined : "too-slow");
 });
 
 test("a receiver may lag further than other followers only until it has caught up", () => {
@@ -84,7 +96,7 @@ test("a receiver may lag further than other followers only until it has caught u
 test("a follower whose next entries are in memory is not given up, even if the database is full", () => {
   const hold = new Hold({ index: 0, bytes: 0 }, { index: 8, bytes: 8 * MB }, false, 0, 5000);
   const progress = { state: "replicate", match: 0, next: 6 } as const;
-  expect(hold.check({ ...factsAt(1, 0, 9), progress, replayBytesMax: 0 })).toBeUndefined();
+  expect(hold.check({ ...factsAt(1, 0, 9), progress, replayBytesMax: () => 0 })).toBeUndefined();
 });
 
 test("a follower that is slower than the writes is given up once a snapshot is cheaper", () => {

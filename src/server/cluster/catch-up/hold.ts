@@ -11,6 +11,7 @@ import { connectionTimeoutMs } from "../../../http1/limits.ts";
 import { databaseScanMs } from "../../../peer/limits.ts";
 import type { Progress } from "../../../raft/progress.ts";
 import type { SnapshotCause } from "../../../wire/snapshot-causes.ts";
+import type { ReplayFacts } from "./replay-limit.ts";
 
 /** The minimum for a hold after the transfer, as in etcd, and for each of its timeouts. */
 const GRACE_MS = 30_000;
@@ -32,7 +33,7 @@ export interface HoldFacts {
   readonly firstIndex: number;
   readonly databaseBytes: number;
   /** The lag that the follower may have in any phase. */
-  readonly replayBytesMax: number;
+  readonly replayBytesMax: (follower: Pick<ReplayFacts, "isReceiver" | "isKeptByEtcd">) => number;
   /** A counter of the bytes from the follower. Its connection is no sign of life: a new member rejects streams at first. */
   readonly receivedBytes: number;
 }
@@ -43,7 +44,7 @@ export class Hold {
   /** Whether the follower had sent something shortly before the last check. */
   isResponding = true;
   /** Whether the follower has not caught up since its snapshot. */
-  isReceiver: boolean;
+  #isReceiver: boolean;
   readonly #lagEntries: number;
   readonly #beganMs: number;
   /** When a transfer was last seen in flight, and the last index then. Undefined for a follower that only lags. */
@@ -51,17 +52,18 @@ export class Hold {
   /** When the time for the installation ends. */
   #deadlineMs = -Infinity;
   #heard = { bytes: -1, atMs: 0 };
+  #advancedAtMs = -Infinity;
   #peakLagBytes = 0;
   /** The follower's first position and the ends of the log at earlier checks, from the last one that the follower has reached. */
   readonly #ends: LogEnd[];
 
   /**
    * @param start - the end of the follower's log, or of its snapshot.
-   * @param lagEntries - an installation may continue while the lag is within this, because etcd's leader has that many entries in memory.
+   * @param lagEntries - as many as etcd's leader has in memory. An installation may continue while the lag is within them.
    */
   constructor(start: LogEnd, end: LogEnd, hasSnapshot: boolean, nowMs: number, lagEntries: number) {
     this.index = start.index;
-    this.isReceiver = hasSnapshot;
+    this.#isReceiver = hasSnapshot;
     this.#lagEntries = lagEntries;
     this.#beganMs = nowMs;
     this.#transfer = hasSnapshot ? { atMs: nowMs, index: end.index } : undefined;
@@ -83,6 +85,7 @@ export class Hold {
     const { nowMs, progress, end, firstIndex, databaseBytes, replayBytesMax, receivedBytes } = facts;
     const previousEnd = this.#ends[this.#ends.length - 1];
     const isSending = progress.state === "snapshot";
+    if (progress.match > this.index) this.#advancedAtMs = nowMs;
     this.#advance(progress.match, end);
     if (isSending) this.#transfer = { atMs: nowMs, index: end.index };
     if (isSending || receivedBytes !== this.#heard.bytes) this.#heard = { bytes: receivedBytes, atMs: nowMs };
@@ -93,12 +96,13 @@ export class Hold {
     // During a transfer, the rejection of an earlier probe may lower `next`, which has no effect.
     if (!isSending && progress.next <= this.index) return "not-installed";
     if (!isSending && progress.match >= Math.max(previousEnd.index, firstIndex - 1)) {
-      this.isReceiver = false;
+      this.#isReceiver = false;
       return nowMs - (this.#transfer?.atMs ?? -Infinity) < GRACE_MS ? undefined : "caught-up";
     }
     if (silentMs >= GRACE_MS + SCANS_PER_START * databaseScanMs(databaseBytes)) return "no-response";
-    if (this.lagBytes <= replayBytesMax) return undefined;
-    if (this.isReceiver ? this.lagBytes <= this.#peakLagBytes : progress.next >= firstIndex) return undefined;
+    const isKeptByEtcd = nowMs - this.#advancedAtMs < connectionTimeoutMs && end.index - this.index <= this.#lagEntries;
+    if (this.lagBytes <= replayBytesMax({ isReceiver: this.#isReceiver, isKeptByEtcd })) return undefined;
+    if (this.#isReceiver ? this.lagBytes <= this.#peakLagBytes : progress.next >= firstIndex) return undefined;
     return this.isResponding ? "too-slow" : "no-response";
   }
 

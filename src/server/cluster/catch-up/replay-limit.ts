@@ -18,14 +18,18 @@ export interface ReplayFacts {
   readonly report: Pick<SpaceReport, "inUse" | "limit"> | undefined;
   /** Whether it has not caught up since its snapshot. Another snapshot would only bring another replay. */
   readonly isReceiver: boolean;
+  /** Whether it is slow but not stopped, and lacks no more entries than etcd's leader keeps. Its snapshot would be as slow. */
+  readonly isKeptByEtcd: boolean;
   /** A lag that is never worth a snapshot, however small the database. */
   readonly shortLagBytes: number;
 }
 
-/** A longer lag than a short one must be cheaper than a snapshot, and clearly fit into the follower's quota. */
-export function replayBytesMax({ database, quotaBytes, report, isReceiver, shortLagBytes }: ReplayFacts): number {
+/** A lag must be cheaper than a snapshot, and clearly fit into the follower's quota. */
+export function replayBytesMax(facts: ReplayFacts): number {
+  const { database, quotaBytes, report, isReceiver, isKeptByEtcd, shortLagBytes } = facts;
   const limitBytes = report === undefined ? quotaBytes : (report.limit ?? Infinity);
   const freeBytes = limitBytes - Math.max(database.sizeNeeded, report?.inUse ?? 0);
-  const longLagBytes = report !== undefined || isReceiver ? Math.min(database.size, freeBytes / growthPerByte) : 0;
-  return Math.max(Math.min(shortLagBytes, freeBytes), longLagBytes);
+  const mayBeLong = report !== undefined || isReceiver || isKeptByEtcd;
+  const cheapBytes = Math.max(shortLagBytes, mayBeLong ? database.size : 0);
+  return Math.min(cheapBytes, isKeptByEtcd ? freeBytes : freeBytes / growthPerByte);
 }

@@ -253,13 +253,14 @@ export class WalCatchUp implements CompactedLog {
       end: this.#end,
       firstIndex,
       databaseBytes: backend.size,
-      replayBytesMax: replayBytesMax({
-        database: backend,
-        quotaBytes,
-        report: this.spaceOf(progress.id),
-        isReceiver: hold.isReceiver,
-        shortLagBytes: 2 * base.config.memory.raftLogBytes + progress.inflights.bytesMax,
-      }),
+      replayBytesMax: (phase) =>
+        replayBytesMax({
+          ...phase,
+          database: backend,
+          quotaBytes,
+          report: this.spaceOf(progress.id),
+          shortLagBytes: 2 * base.config.memory.raftLogBytes + progress.inflights.bytesMax,
+        }),
       receivedBytes: receivedBytes(progress.id),
     });
     if (outcome === "caught-up") return true;
