@@ -63,6 +63,13 @@ test.each<[string, Keys]>([
   expect(await verdicts({ ...application, ...keys }, "/none")).toEqual([false, false]);
 });
 
+test.each(['{"kind":"order-placed","id":7}', '{"kind":"Order"}', '{"apiVersion":"2","kind":"Order"}'])(
+  "a store with only an application's events, such as %s, does not belong to Kubernetes",
+  async (value) => {
+    expect(await verdicts({ "/shop/events/1": value }, "/none")).toEqual([false, false]);
+  },
+);
+
 test("an application's deleted keys do not count as Events, and expired Events do not hide the others", async () => {
   expect(await verdicts({ "/z/config": "{}", ...event }, "/z/")).toEqual([false, false]);
   expect(await verdicts({ "/registry/events/a/a": object, ...event }, "/registry/events/a/")).toEqual([true, true]);

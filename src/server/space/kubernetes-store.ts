@@ -17,7 +17,7 @@ import type { Clock } from "../../platform/clock.ts";
 import { DiskError } from "../../platform/disk.ts";
 import { type Job, slicerOf } from "../../platform/slicer.ts";
 import { kubernetesCompactionKey } from "../../wire/diagnostic-header.ts";
-import { objectStateOf } from "./kubernetes-value.ts";
+import { isStoredObject } from "./kubernetes-value.ts";
 import { childrenOf } from "./prefix/children.ts";
 import { prefixBytes, prefixText } from "./prefix/rule-table.ts";
 
@@ -118,5 +118,5 @@ export class KubernetesStore {
 }
 
 function holdsObject(pair: Uint8Array | undefined): boolean {
-  return pair !== undefined && objectStateOf(new PairReader().read(pair).value) !== undefined;
+  return pair !== undefined && isStoredObject(new PairReader().read(pair).value);
 }

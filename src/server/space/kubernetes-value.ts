@@ -14,6 +14,10 @@ const OPAQUE_PREFIX = /^(k8s:enc:|\0k8s)/;
 /** JSON or self-described CBOR. */
 const TEXT_KEYS_PREFIX = /^(\{"(apiVersion|kind)":|\xd9\xd9\xf7)/;
 const PREFIX_BYTES = 16;
+/** An API server writes these fields first, in either order. */
+const jsonTypeMeta =
+  /^\{"(kind":"[A-Z]\w*","apiVersion":"([\w.-]+\/)?v\d|apiVersion":"([\w.-]+\/)?v\d\w*","kind":"[A-Z])/;
+const typeMetaBytes = 256;
 /** Field numbers of `Unknown.raw`, `metadata` and `deletionTimestamp`. */
 const DELETION_TIMESTAMP_PATH = [2, 1, 9];
 /** Fields are written in ascending order, so each one on the path is among the first of its message. */
@@ -28,6 +32,12 @@ export function objectStateOf(value: Uint8Array): ObjectState | undefined {
   // Not parsed: a false match only admits an update that does not grow.
   if (TEXT_KEYS_PREFIX.test(prefix)) return bytes.includes("deletionTimestamp") ? "terminating" : "active";
   return undefined;
+}
+
+/** Whether only an API server would have written the value. {@link objectStateOf} also accepts an application's JSON or CBOR. */
+export function isStoredObject(value: Uint8Array): boolean {
+  const start = asBuffer(value).toString("latin1", 0, typeMetaBytes);
+  return OPAQUE_PREFIX.test(start) || start.startsWith(PROTOBUF_PREFIX) || jsonTypeMeta.test(start);
 }
 
 function protobufStateOf(value: Uint8Array): ObjectState | undefined {
