@@ -132,6 +132,24 @@ test.each([1, 3])("a member of %i that has not noticed a remount stops without w
   await expectNoChangeAndNoLoss();
 });
 
+test.each([
+  { waitMs: 0, ending: "stop" },
+  { waitMs: 3_000, ending: "stop" },
+  { waitMs: 25_000, ending: "kill" },
+])("the database has every write after its WAL is deleted, $waitMs ms and a $ending", async ({ waitMs, ending }) => {
+  await bootstrap(1);
+  const { appliedIndex } = member.raft;
+  fleet.diskOf(machine.name).remove("/etcd/member/wal", { recursive: true });
+  await fleet.advance(waitMs);
+  if (ending === "stop") await fleet.run(machine.running!.stop());
+  expect(machine.failure).toBeUndefined();
+  fleet.kill(machine.name);
+  const { clock, log } = fleet.outside();
+  const left = await fleet.run(Backend.open(fleet.diskOf(machine.name), clock, log, "/etcd/member/snap/db"));
+  expect(readConsistentIndex(left)).toBe(appliedIndex);
+  await fleet.run(left.close());
+});
+
 test("a commit and a proposal that arrive together with the signal wait for its check", async () => {
   await bootstrap(1);
   machine.drive.remount();

@@ -8,6 +8,7 @@
  * A suspended member neither sends nor steps Raft messages and is never the leader, so it acknowledges no write, append or vote.
  * To Raft that is a partition. It exits only if a quorum works without it, because its open files may be the last copy of the data.
  * It starts no write to its files either, because another process may use them by now. Its shutdown therefore equals a crash.
+ * The exception is a database that is still in place and locked, which is the only copy if the WAL was deleted.
  * A check that fails or hangs changes nothing. After a remount the files are back once they are open and locked on the new mount, which
  * requires the proof of platform/remount.ts.
  *
@@ -102,12 +103,13 @@ export class DataDirMonitor implements DataDirStatus {
   checkBeforeStop(): Promise<void> {
     const { wal, backend, dirs } = this.#base.bootstrapped;
     this.#isShuttingDown = true;
-    if (this.#displacement !== undefined) return wal.abandon();
     const locating = orTimeout(this.#base.platform.clock, this.#locate(true), STOP_CHECK_TIMEOUT_MS, () => []);
-    const decided = locating.then((locations) => {
+    const decided = locating.then(async (locations) => {
       if (locations.some((each) => each === "displaced" || each === "remounted"))
         this.#suspend(new DisplacedFileError(dirs.memberDir));
-      if (this.#displacement === undefined) wal.unsuspend();
+      if (this.#displacement === undefined) return wal.unsuspend();
+      this.#commitOnlyInPlace(locations.at(1));
+      await wal.abandon();
     });
     // A process that was paused handles its overdue timers and requests together with the signal.
     wal.suspend();
@@ -130,8 +132,10 @@ export class DataDirMonitor implements DataDirStatus {
   async #check(): Promise<FileLocation> {
     const { lock, dirs } = this.#base.bootstrapped;
     // A remount alone suspends no member: as in etcd, it keeps using its open files.
-    const locations = await this.#locate(this.#displacement !== undefined);
+    const wasSuspended = this.#displacement !== undefined;
+    const locations = await this.#locate(wasSuspended);
     const [segment, database] = locations;
+    if (wasSuspended && !this.#isShuttingDown) this.#commitOnlyInPlace(database);
     if (segment === "displaced") this.#suspend(new DisplacedFileError(dirs.walDir));
     else if (database === "displaced") this.#suspend(new DisplacedFileError(dirs.backendPath));
     // The directory is still this member's, so a defragmentation may recreate the database.
@@ -147,6 +151,13 @@ export class DataDirMonitor implements DataDirStatus {
     if (displacement.inconclusiveChecks === INCONCLUSIVE_CHECKS_MAX)
       this.#adviseRestart(notSameFile(dirs.memberDir, "holds a copy of the open files, or they cannot be accessed"));
     return "displaced";
+  }
+
+  /** @param database - from a check that reports a remount. */
+  #commitOnlyInPlace(database: FileLocation | undefined): void {
+    const { backend } = this.#base.bootstrapped;
+    if (database === "inPlace") backend.unsuspend();
+    else backend.suspend();
   }
 
   #isMissing(path: string): Promise<boolean> {
