@@ -276,6 +276,13 @@ test.each([
     expect(await cluster.runCheck("compactions", each)).toEqual(alarms);
 });
 
+test("a corrupt value that is overwritten after the compaction raises the alarm, because it can still be read", async () => {
+  const cluster = populatedCluster();
+  cluster.members.forEach((member, position) => member.put("c", position === 1 ? "2" : "1"));
+  cluster.all((member) => member.compact(7).put("other", "3").put("c", "3"));
+  expect(await cluster.runCheck("compactions")).toEqual([2n]);
+});
+
 test("a restarted member is not scanned in every round, and its next compaction is checked immediately", async () => {
   const cluster = populatedCluster();
   const restarted = cluster.members[1].restart();

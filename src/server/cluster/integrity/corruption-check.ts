@@ -285,16 +285,20 @@ export class CorruptionCheck {
     this.#rescan.dueMs = this.#parts.clock.monotonic() + this.#rescan.backoff.nextMs();
   }
 
-  /** Whether the current data of every voter equals this member's. */
+  /**
+   * Whether every voter has equal rows left from before the compaction. A hash at the current revision would omit those that were
+   * overwritten since, and the hash at the compact revision is the cached one.
+   */
   async #areAllEqual(): Promise<boolean> {
-    const own = await hashKv(this.#parts, PRESENT);
+    const { compactRevision, currentRevision } = this.#parts.store;
+    const own = await hashKv(this.#parts, compactRevision < currentRevision ? compactRevision + 1 : PRESENT);
     const { differs, missing } = this.#parts.hashes.compare(own, await this.#counterparts(own));
     return !differs && missing.size === 0;
   }
 
   #reportPastMismatch({ revision }: KeyValueHash, vote: Comparison): void {
     this.#checkedRevision = revision;
-    this.#parts.log.error("compaction hashes differ, but the members' current data is equal", {
+    this.#parts.log.error("compaction hashes differ, but the rows that remain are equal", {
       revision,
       "member-groups": vote.sides.map((ids) => ids.map(formatId).join(",")),
       advice: "a member has held a corrupt value that was since compacted or repaired; check its disk",
