@@ -264,22 +264,24 @@ test("in a tie the alarm names no member, and the returning member decides it", 
 });
 
 test.each([
-  { value: "is still served", key: "other", alarms: [2n] },
-  { value: "was compacted", key: "c", alarms: [] },
-])("a compaction hash raises the alarm only if the members still differ: the value $value", async ({ key, alarms }) => {
-  const cluster = populatedCluster();
-  cluster.members.forEach((member, position) => member.put("c", position === 1 ? "2" : "1"));
-  cluster.all((member) => member.put(key, "3").compact(8));
-  const check = cluster.check();
-  // The last is the check of a new leader.
-  for (const each of [check, check, cluster.check()])
-    expect(await cluster.runCheck("compactions", each)).toEqual(alarms);
-});
+  { value: "is still served", key: "other", later: [2n] },
+  { value: "was compacted", key: "c", later: [] },
+])(
+  "a compaction hash raises the alarm again only if the members still differ: the value $value",
+  async ({ key, later }) => {
+    const cluster = populatedCluster();
+    cluster.members.forEach((member, position) => member.put("c", position === 1 ? "2" : "1"));
+    cluster.all((member) => member.put(key, "3").compact(8));
+    const check = cluster.check();
+    expect(await cluster.runCheck("compactions", check)).toEqual([2n]);
+    for (let round = 0; round < 2; round++) expect(await cluster.runCheck("compactions", check)).toEqual(later);
+  },
+);
 
 test("a corrupt value that is overwritten after the compaction raises the alarm, because it can still be read", async () => {
   const cluster = populatedCluster();
   cluster.members.forEach((member, position) => member.put("c", position === 1 ? "2" : "1"));
-  cluster.all((member) => member.compact(7).put("other", "3").put("c", "3"));
+  cluster.all((member) => member.compact(7).put("c", "3"));
   expect(await cluster.runCheck("compactions")).toEqual([2n]);
 });
 

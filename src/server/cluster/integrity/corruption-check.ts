@@ -71,6 +71,8 @@ export class CorruptionCheck {
   readonly #timers: Timer[] = [];
   /** The newest compaction whose hash all members have confirmed. */
   #checkedRevision = 0;
+  /** The compaction whose hashes have last raised the alarm. */
+  #reportedRevision = 0;
   /** A peer that lacks the hash of its latest compaction, as after a restart, scans its database for each request. */
   #rescan: { readonly revision: number; readonly backoff: Backoff; dueMs: number } | undefined;
 
@@ -255,9 +257,10 @@ export class CorruptionCheck {
     // A peer that has not compacted yet computed its hash by slightly different rules.
     if (vote.differs) vote = this.#vote(own, await this.#hashesOfCompacted(own.revision));
     if (vote.differs) {
-      // The hashes never change. After a repair, or if the corrupt value was compacted, the alarm would protect nothing.
-      if (await this.#areAllEqual()) this.#reportPastMismatch(own, vote);
+      // The hashes never change. After a repair, or if the corrupt value was compacted, they must not raise the alarm again.
+      if (own.revision === this.#reportedRevision && (await this.#areAllEqual())) this.#checkedRevision = own.revision;
       else this.#reportMinority(checks, own, vote);
+      this.#reportedRevision = own.revision;
       return true;
     }
     if (peers.some(({ hash }) => hash?.compactRevision === own.revision)) this.#delayRescan(checks, own.revision);
@@ -285,24 +288,11 @@ export class CorruptionCheck {
     this.#rescan.dueMs = this.#parts.clock.monotonic() + this.#rescan.backoff.nextMs();
   }
 
-  /**
-   * Whether every voter has equal rows left from before the compaction. A hash at the current revision would omit those that were
-   * overwritten since, and the hash at the compact revision is the cached one.
-   */
+  /** Whether the current data of every voter equals this member's. */
   async #areAllEqual(): Promise<boolean> {
-    const { compactRevision, currentRevision } = this.#parts.store;
-    const own = await hashKv(this.#parts, compactRevision < currentRevision ? compactRevision + 1 : PRESENT);
+    const own = await hashKv(this.#parts, PRESENT);
     const { differs, missing } = this.#parts.hashes.compare(own, await this.#counterparts(own));
     return !differs && missing.size === 0;
-  }
-
-  #reportPastMismatch({ revision }: KeyValueHash, vote: Comparison): void {
-    this.#checkedRevision = revision;
-    this.#parts.log.error("compaction hashes differ, but the rows that remain are equal", {
-      revision,
-      "member-groups": vote.sides.map((ids) => ids.map(formatId).join(",")),
-      advice: "a member has held a corrupt value that was since compacted or repaired; check its disk",
-    });
   }
 
   /** Logs the peers that have no comparable hash. */
