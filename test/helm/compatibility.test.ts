@@ -30,11 +30,17 @@ function stableParts(objects: readonly KubeObject[]): object[] {
   }));
 }
 
+/** The only change since these releases. The changelog lists it as breaking. */
+function withHashCheck(objects: readonly KubeObject[]): KubeObject[] {
+  const text = JSON.stringify(objects).replace('"--quorate-repair",', '$&"--feature-gates=CompactHashCheck=true",');
+  return JSON.parse(text) as KubeObject[];
+}
+
 test.each(releases)("renders the objects of %s, also with --reuse-values", async (_, released) => {
   const reusing = join(home, "reusing");
   cpSync(chart, reusing, { recursive: true });
   copyFileSync(join(released, "values.yaml"), join(reusing, "values.yaml"));
-  const expected = stableParts(await template(home, ["db", released, valuesFlag]));
+  const expected = stableParts(withHashCheck(await template(home, ["db", released, valuesFlag])));
   for (const path of [chart, reusing])
     expect(stableParts(await template(home, ["db", path, valuesFlag]))).toEqual(expected);
 });
@@ -43,7 +49,7 @@ test.each(releases)("renders the objects of %s as an aliased dependency", async 
   const render = (child: string) => template(home, ["shop", parentChart(home, child, { store: values })]);
   const objects = await render(chart);
   expect(ofKind(objects, "StatefulSet")).toMatchObject([{ metadata: { name: "shop" } }]);
-  expect(stableParts(objects)).toEqual(stableParts(await render(released)));
+  expect(stableParts(objects)).toEqual(stableParts(withHashCheck(await render(released))));
 });
 
 test("fullnameOverride replaces the release name everywhere", async () => {
