@@ -144,11 +144,11 @@ class BitFlipRun {
   }
 
   #check(machines: readonly Machine[]): void {
-    for (const { name, member, log } of machines) {
+    for (const { name, member, log, platform } of machines) {
       const wrong =
-        member === undefined
+        member === undefined || platform === undefined
           ? -1
-          : this.#values.findIndex((value, number) => readValue(member, `key-${number}`) !== value);
+          : this.#values.findIndex((value, number) => readValue(platform.disk, member, `key-${number}`) !== value);
       if (member === undefined) this.#violations.push(`${name} does not serve: ${log.lines().slice(-2).join("; ")}`);
       else if (wrong >= 0) this.#violations.push(`${name} serves a wrong value for key-${wrong}`);
     }
@@ -174,8 +174,7 @@ function hasLogged({ log }: Machine, text: string): boolean {
 }
 
 /** The check reads outside of any request, so it may block. */
-function readValue(...args: Parameters<typeof get>): ReturnType<typeof get> {
-  const disk = args[0].platform.disk as VirtualDisk;
+function readValue(disk: VirtualDisk, ...args: Parameters<typeof get>): ReturnType<typeof get> {
   const { onBlockingRead } = disk;
   disk.onBlockingRead = undefined;
   try {
