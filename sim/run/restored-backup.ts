@@ -55,9 +55,8 @@ export async function readRestored(drive: VirtualDrive, scheduler: Scheduler): P
   drive.crash();
   const problems = checkDrive(drive);
   const diskAfterCrash = new VirtualDisk(drive, clock);
-  const backend = await Backend.open(diskAfterCrash, clock, log, join(dataDir, "member", "snap", "db"), {
-    readOnly: true,
-  });
+  // Opening the store writes, if the backup was taken during a compaction.
+  const backend = await Backend.open(diskAfterCrash, clock, log, join(dataDir, "member", "snap", "db"));
   try {
     const store = Store.open(backend);
     const request = decodeRangeRequest(RangeRequest.encode(toRangeMessage(everything)).finish());
