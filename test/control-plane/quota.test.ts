@@ -37,6 +37,11 @@ test.each(["/registry", "/clusters/prod"])("with --etcd-prefix=%s, also after th
   expect(await rewrite()).toBe(false);
   // Updates of an object that is being deleted use the reserve, as Lease renewals do more slowly.
   await retryUntil("the object is marked for deletion", () => api.do("DELETE", `${configMaps}/large`));
+  // An API server first tries an update on its cached object, which may be outdated after the restart.
+  await retryUntil("the API server's cache has the mark", async () => {
+    const { text } = await api.call("GET", `${configMaps}/large?resourceVersion=0`);
+    return text.includes("deletionTimestamp");
+  });
   for (let count = 0; count < 20; count++) expect(await rewrite()).toBe(true);
   expect(members.logged("compacted recent history because the space reserve is low")).not.toEqual([]);
   const added = { metadata: { name: "new" }, data: { text: "x".repeat(objectBytes) } };
