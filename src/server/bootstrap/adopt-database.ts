@@ -15,6 +15,8 @@ import type { Logger } from "../../platform/logger.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { Backend } from "../../storage/backend/backend.ts";
 import { readConsistentIndex, readTerm } from "../../storage/backend/schema.ts";
+import { markers } from "../../storage/member/file-kinds.ts";
+import { MemberFiles } from "../../storage/member/member-files.ts";
 import { snapshotDatabaseName } from "../../storage/snap/snap-files.ts";
 import type { WalSnapshot } from "../../storage/wal/wal-snapshot.ts";
 import { Wal } from "../../storage/wal/wal.ts";
@@ -82,6 +84,8 @@ export async function adoptDatabase(adoption: Adoption): Promise<{ index: number
     const path = join(snapDir, "db");
     if (disk.exists(path)) disk.rename(path, quarantinePath);
     await disk.syncDirectory(snapDir);
+    // A dispute concerned the old database.
+    new MemberFiles(disk, join(config.dataDir, "member")).clear(markers.disputed);
     return { index };
   } finally {
     await wal.close();

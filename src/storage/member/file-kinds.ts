@@ -76,7 +76,7 @@ export const markers = {
     name: "disputed-by-<member>",
     meaning: "The hash of that member differed from the unverified database's",
     durableBefore: "The snapshot is installed, or the next comparison",
-    clearedBy: "That member's agreement; the confirmation",
+    clearedBy: "That member's agreement; the confirmation; a repair",
     pattern: /^disputed-by-([0-9a-f]{1,16})$/,
     parse: ([memberId]) => fromHex(memberId),
     format: (memberId) => `disputed-by-${memberId.toString(16)}`,
