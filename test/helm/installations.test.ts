@@ -6,7 +6,7 @@ import { previousRelease } from "../upgrade/previous-release.ts";
 import { CaIssuer } from "./ca-issuer.ts";
 import { argoCdValues, chart, ofKind, setFlags, template } from "./helm.ts";
 import { parentChart, releasedChart } from "./other-charts.ts";
-import { image, namespace, Release, uidsOf } from "./release.ts";
+import { image, namespace, Release } from "./release.ts";
 import { startTestCluster, type TestCluster } from "./test-cluster.ts";
 
 const values = [image, "shutdownDelaySeconds=0", "extraArgs={--election-timeout=3000,--heartbeat-interval=300}"];
@@ -30,10 +30,10 @@ async function uninstall(release: Release): Promise<void> {
   await release.waitForPods([]);
 }
 
-test("upgrades from the released chart without a restart, and reinstalls over its volumes and Secrets", async () => {
+test("upgrades from the released chart with a rolling restart, and reinstalls over its volumes and Secrets", async () => {
   const db = named("db");
   await db.helm("install", "db", releasedChart(cluster.plane.folder, previousRelease.commit), ...setFlags(values));
-  const [members, pods, secrets] = [await db.waitForMembers(3), await db.pods(), await secretsOf(db)];
+  const [members, secrets] = [await db.waitForMembers(3), await secretsOf(db)];
   await db.exec("etcdctl put key kept");
   const specs = () =>
     db.kubectl("get", "statefulset,service,pdb", "--output=jsonpath={.items[*].metadata.uid}{.items[*].spec}");
@@ -43,11 +43,13 @@ test("upgrades from the released chart without a restart, and reinstalls over it
     ["rollback", "db", "1"],
     ["upgrade", "db", chart, ...setFlags(values)],
   ]) {
+    const pods = await db.pods();
     await db.helm(...command);
-    expect(await specs()).toBe(before);
+    const added = command[0] === "upgrade" ? '"--feature-gates=CompactHashCheck=true",' : "";
+    expect(await specs()).toBe(before.replace('"--quorate-repair",', `$&${added}`));
+    expect(await db.waitForMembers(3, pods)).toEqual(members);
     expect(await secretsOf(db)).toEqual(secrets);
   }
-  expect(uidsOf(await db.pods())).toEqual(uidsOf(pods));
 
   await uninstall(db);
   await db.apply(...values);
