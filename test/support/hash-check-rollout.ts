@@ -40,12 +40,15 @@ async function writeAndCompact(endpoint: string, random: SeededRandom): Promise<
 /**
  * Each member leads in each mix until it has confirmed a compaction. m1 restarts gracefully, m2 crashes, and m3 needs a snapshot.
  *
+ * An upstream leader raises a false alarm, also for an upstream follower, if a compaction leaves no key; test/interop/hash-check.test.ts
+ * shows why. One key therefore stays for as long as an upstream member runs.
+ *
  * @param from - the program that the members run first.
- * @param is35 - that program has only the experimental names of the flags.
+ * @param upstream - its release, unless it is quorate. 3.5 has only the experimental names of the flags.
  */
-export async function expectNoFalseAlarm(from: string, is35 = false): Promise<void> {
+export async function expectNoFalseAlarm(from: string, upstream?: "3.5" | "3.6" | "3.7"): Promise<void> {
   const flagsOf = (command: string): string[] => {
-    const isOld = is35 && command === from;
+    const isOld = upstream === "3.5" && command === from;
     const prefix = isOld ? "--experimental-" : "--";
     return [
       isOld ? "--experimental-compact-hash-check-enabled" : "--feature-gates=CompactHashCheck=true",
@@ -56,6 +59,8 @@ export async function expectNoFalseAlarm(from: string, is35 = false): Promise<vo
   };
   const cluster = await TestCluster.bootstrap([from, from, from], flagsOf);
   const { members } = cluster;
+  const lastKey = { key: bytes("last") };
+  if (upstream !== undefined) await members[0].withClient((client) => client.call(methods.put, lastKey));
   const random = new SeededRandom(1);
   const state = { isWriting: true, compactions: 0 };
   let running = members;
@@ -85,7 +90,9 @@ export async function expectNoFalseAlarm(from: string, is35 = false): Promise<vo
         expectNoSuspicion();
         await cluster.start(member, program("etcd"));
         running = members;
-        if (position === 2) expect(await member.process!.waitForLine("applied snapshot")).toBe(true);
+        if (position < 2) return;
+        expect(await member.process!.waitForLine("applied snapshot")).toBe(true);
+        await member.withClient((client) => client.call(methods.deleteRange, lastKey));
       });
       for (const leader of members) {
         await cluster.step(`${leader.name} confirms compactions after the replacement of ${member.name}`, async () => {
