@@ -33,13 +33,12 @@ export class AbsenceTimer {
   }
 
   tick(): void {
-    const { raft, platform } = this.#member;
+    const { receivesCommits, platform } = this.#member;
     const nowMs = platform.clock.monotonic();
-    const isInDoubt =
-      raft.leaderId === 0n || this.absentMs > promptMsMax || nowMs - this.#confirmedMs > probeIntervalMs;
+    const isInDoubt = !receivesCommits || this.absentMs > promptMsMax || nowMs - this.#confirmedMs > probeIntervalMs;
     if (isInDoubt) this.#sinceMs ??= this.#tickedMs;
     this.#tickedMs = nowMs;
-    if (this.#sinceMs === undefined || this.#isAsking || raft.leaderId === 0n) return;
+    if (this.#sinceMs === undefined || this.#isAsking || !receivesCommits) return;
     if (this.#member.seesEveryCommit) return this.#confirm(nowMs);
     this.#isAsking = true;
     void this.#member

@@ -130,7 +130,7 @@ export class ContinuousBackup implements ContinuousBackupCounters {
   async takeBase(): Promise<TakenBase> {
     if (!this.isUploader) this.#requireRole().takeOver();
     // Without a quorum, the local state is still worth saving.
-    if (this.#member.raft.leaderId !== 0n) await this.#member.catchUp().catch(() => undefined);
+    if (this.#member.receivesCommits) await this.#member.catchUp().catch(() => undefined);
     const role = this.#requireRole();
     return role.bases.takeNow(() => role.head);
   }

@@ -46,6 +46,12 @@ function sourceOf(member: Member, peers: Peers, tool: BackupTool): SourceMember 
     lifecycle,
     events,
     peers,
+    get receivesCommits() {
+      return raft.leaderId !== 0n;
+    },
+    get firstRecentIndex() {
+      return committedLog.firstIndexInMemory;
+    },
     get seesEveryCommit() {
       return membership.voters().every(({ id }) => id === memberId);
     },

@@ -6,14 +6,19 @@ import type { SnapshotJob } from "../snapshot-pipeline.ts";
 import type { TakenBackup } from "../take-backup.ts";
 import type { Peers } from "./peers.ts";
 
-export interface SourceMember extends Pick<Member, "platform" | "memberId" | "clusterId" | "committedLog"> {
-  readonly raft: Pick<Member["raft"], "leaderId" | "appliedIndex">;
+export interface SourceMember extends Pick<Member, "platform" | "memberId" | "clusterId"> {
+  readonly committedLog: Pick<Member["committedLog"], "onApplied" | "isSettled" | "read">;
+  readonly raft: Pick<Member["raft"], "appliedIndex">;
   readonly store: Pick<Member["store"], "currentRevision">;
   readonly backend: Pick<Member["backend"], "size">;
   readonly membership: Record<"members" | "voters", () => readonly Pick<ClusterMember, "id" | "peerUrls">[]>;
   readonly lifecycle: Pick<Member["lifecycle"], "isStopping">;
   readonly events?: Pick<Member["events"], "record">;
   readonly peers: Peers;
+  /** Whether the cluster's commits reach this process now: the member has a leader, and a backup follower keeps up with it. */
+  readonly receivesCommits: boolean;
+  /** Where the recent entries begin, which are cheap to read. A comparison with a timeline looks no further back. */
+  readonly firstRecentIndex: number;
   /** Whether nothing can be committed without this process seeing it immediately. */
   readonly seesEveryCommit: boolean;
   /** Earlier entries may identify a history, but must not be added to a timeline. */

@@ -199,7 +199,7 @@ export class TimelineFinder {
   /** Recognizes the cluster that `--force-new-cluster` replaced, if this member was behind its backup. */
   async #sharesEarlierEntry(timeline: string): Promise<boolean> {
     const { store, member, readLog, signal } = this.#context;
-    for await (const segment of listSegments(store, timeline, member.committedLog.firstIndexInMemory, signal)) {
+    for await (const segment of listSegments(store, timeline, member.firstRecentIndex, signal)) {
       const entry = segment.index <= member.raft.appliedIndex ? (await readLog(segment.index, 1))?.[0] : undefined;
       return entry !== undefined && fingerprintOf(entry) === segment.fingerprint;
     }

@@ -105,7 +105,7 @@ export class TimelineRole {
    */
   async fillVacancy(reports: ReadonlyMap<string, PeerReport>): Promise<void> {
     const { context } = this.#parts;
-    if (this.#isClosed || context.member.raft.leaderId === 0n || reports.get(this.head.member) === "absent") return;
+    if (this.#isClosed || !context.member.receivesCommits || reports.get(this.head.member) === "absent") return;
     if (this.#clock.monotonic() - this.sinceMs < 2 * waitsOf(context).takeoverMs) return;
     if ([...reports].some(([id, report]) => typeof report !== "string" && isLower(id, this.#ownId))) return;
     await this.#listNewSegments();

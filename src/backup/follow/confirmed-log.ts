@@ -1,6 +1,6 @@
 /** The entries that the uploader may see: those that the replica has applied, and whose effect the member has confirmed. */
-import type { CommittedLog } from "../../server/contract/committed-log.ts";
 import type { Entry } from "../../wire/raft/types.ts";
+import type { SourceMember } from "../continuous/source.ts";
 import type { MemberWal } from "./member-wal.ts";
 import type { Confirmation } from "./replica-check.ts";
 import type { AppliedEntry, Replica } from "./replica.ts";
@@ -8,10 +8,10 @@ import type { AppliedEntry, Replica } from "./replica.ts";
 /** Only a replica that is far behind has more unconfirmed entries. Their times are unknown anyway, so they get no marks. */
 const waitingBytesMax = 16 << 20;
 const entryOverheadBytes = 128;
-/** As many as a member keeps in memory. */
-const recentEntries = 5_000;
 
-export class ConfirmedLog implements CommittedLog {
+type SourceLog = SourceMember["committedLog"];
+
+export class ConfirmedLog implements SourceLog {
   onApplied: ((entry: Entry) => void) | undefined = undefined;
   readonly isSettled = true;
   /** The last confirmed entry, and the revision after it. 0 until the first confirmation. */
@@ -28,11 +28,6 @@ export class ConfirmedLog implements CommittedLog {
     this.#wal = wal;
     this.#replica = replica;
     this.#write = { index: 0, revision: replica.store.currentRevision };
-  }
-
-  /** None is in memory. The uploader needs only an index from which recent entries are readable. */
-  get firstIndexInMemory(): number {
-    return Math.max(1, this.index - recentEntries);
   }
 
   /** Adds what the replica has just applied. */

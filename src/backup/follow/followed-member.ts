@@ -27,8 +27,10 @@ import type { WorkDirectory } from "./work-directory.ts";
 const batchBytes = 256 << 10;
 /** Applied before the replica is compared with the member again. */
 const batchesPerPoll = 16;
-/** A follower that has not caught up for this long counts as having no leader, so its marks are late and its lag grows. */
+/** A follower that has not caught up for this long misses commits, so its marks are late and its lag grows. */
 const staleMs = 2_000;
+/** etcd retains this many entries before its last Raft snapshot, so they are usually in the WAL. */
+const recentEntries = 5_000;
 const catchUpMsMax = 10_000;
 const waitPauseMs = 20;
 
@@ -56,7 +58,7 @@ export class FollowedMember implements SourceMember {
   readonly #parts: FollowedParts;
   readonly #check: ReplicaCheck;
   #members: readonly Member[] = [];
-  #leaderId = 0n;
+  #hasLeader = false;
   /** Monotonic. */
   #caughtUpMs = -Infinity;
   /** False at the start, and after a failed poll: the member may have been restarted on other data. */
@@ -74,8 +76,15 @@ export class FollowedMember implements SourceMember {
   }
 
   get raft(): SourceMember["raft"] {
-    const isCurrent = this.platform.clock.monotonic() - this.#caughtUpMs < staleMs;
-    return { leaderId: isCurrent ? this.#leaderId : 0n, appliedIndex: this.committedLog.index };
+    return { appliedIndex: this.committedLog.index };
+  }
+
+  get receivesCommits(): boolean {
+    return this.#hasLeader && this.platform.clock.monotonic() - this.#caughtUpMs < staleMs;
+  }
+
+  get firstRecentIndex(): number {
+    return Math.max(1, this.committedLog.index - recentEntries);
   }
 
   get store(): SourceMember["store"] {
@@ -114,7 +123,7 @@ export class FollowedMember implements SourceMember {
     this.#isContinuous = false;
     const status = await endpoint.status();
     if (status.memberId !== this.memberId || status.clusterId !== this.clusterId) return "replaced";
-    this.#leaderId = status.leaderId;
+    this.#hasLeader = status.leaderId !== 0n;
     await (wasContinuous ? wal.requireUnchanged() : this.#resume());
     if (status.appliedIndex < replica.position.index) return "replaced";
     if (this.#members.length === 0) await this.#listMembers(false);

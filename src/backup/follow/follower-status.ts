@@ -14,7 +14,7 @@ export class FollowerStatus implements ContinuousBackupCounters {
   readonly #clock: Clock;
   readonly #lagMsMax: number;
   #backup: ContinuousBackupCounters | undefined;
-  #member: Pick<SourceMember, "raft"> | undefined;
+  #member: Pick<SourceMember, "receivesCommits"> | undefined;
   /** Monotonic. The backup was complete then, as far as the last uploader knew. */
   #completeMs: number;
 
@@ -24,7 +24,7 @@ export class FollowerStatus implements ContinuousBackupCounters {
     this.#completeMs = clock.monotonic();
   }
 
-  attach(backup: ContinuousBackupCounters, member: Pick<SourceMember, "raft">): void {
+  attach(backup: ContinuousBackupCounters, member: Pick<SourceMember, "receivesCommits">): void {
     this.#backup = backup;
     this.#member = member;
   }
@@ -38,7 +38,7 @@ export class FollowerStatus implements ContinuousBackupCounters {
   get unhealthyReason(): string | undefined {
     const { failure, problems, lagMs } = this;
     if (failure !== undefined) return `cannot follow the member: ${failure}`;
-    if (this.#member?.raft.leaderId === 0n)
+    if (this.#member?.receivesCommits === false)
       return "the member has no leader, or the follower has not caught up with it";
     if (problems.length > 0) return `the backup has a problem: ${problems.join(", ")}`;
     return lagMs > this.#lagMsMax ? `the repository lags by ${Math.round(lagMs / 1000)} s` : undefined;
