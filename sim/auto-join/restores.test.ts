@@ -100,6 +100,21 @@ test("the uploader adds missing peer URLs to the manifest, and bounds the former
   await fleet.finish();
 });
 
+test.each([2023, 2027])("in %d, a second restore of one backup starts after the first one's writes", async (year) => {
+  const { fleet, m1, objects } = await backedUp();
+  const original = new Map(objects);
+  m1.wallOffsetMs = (year - 2023) * 366 * 86_400_000;
+  const starts = [];
+  for (let count = 0; count < 2; count++) {
+    await serveEmpty(fleet, m1);
+    const restored = m1.log.lines().findLast((line) => line.includes("start-revision"));
+    starts.push(Number(/start-revision\D+(\d+)/.exec(restored ?? "")?.[1]));
+    for (const key of objects.keys()) if (!original.has(key)) objects.delete(key);
+  }
+  expect(starts[1]).toBeGreaterThan(starts[0] + 1_000);
+  await fleet.finish();
+});
+
 test("a moved cluster is restored twice, although the store denies overwrites", async () => {
   const { fleet, m1, objects } = await backedUp();
   recordUrls(objects, ["http://former:2380"]);

@@ -239,7 +239,8 @@ export class BackupModel {
     const next = this.#newCluster(this.#size, old.machines[0].wallOffsetMs);
     const repository = openRepository(this.#world, this.#identities);
     const plan = await planRestore(repository, target);
-    const bumpRevision = defaultBump(restored.revision, plan.highestRevision);
+    const nowMs = toolPlatform(this.#world, next.machines[0].drive).clock.now();
+    const bumpRevision = defaultBump(restored.revision, plan.highestRevision, nowMs);
     const cluster = { initialCluster: initialClusterOf(next.machines), initialClusterToken: "next" };
     for (const { name, drive } of next.machines) {
       const options = { ...cluster, name, dataDir, walDir: undefined, bumpRevision };

@@ -124,7 +124,7 @@ export class BackupSource {
       this.#warn(warning);
     const highestRevision = Math.max(...plans.map((plan) => plan.highestRevision));
     const position = timeline === undefined ? end.revision : end.index;
-    const bumpRevision = defaultBump(end.revision, highestRevision);
+    const bumpRevision = defaultBump(end.revision, highestRevision, this.#platform.clock.now());
     // Another cluster's repository may grow, so that no two members find the same end. All restore the first member's.
     const extent = this.#options.source === undefined ? ` up to index ${position}` : "";
     return {

@@ -130,18 +130,21 @@ export function testRecurringFailures(targetIn?: (folder: string) => Target): vo
     await scenario.start({ dataDir: await scenario.restore(`--to-revision=${a}`) });
     const restarted = await scenario.write("new");
     await scenario.stop();
-    expect(restarted).toBe(a + 1_000_000_001);
+    expect(restarted).toBeGreaterThan(a + 1_000_000_000);
     const timelines = await scenario.timelines();
     expect(timelines.map(({ parent }) => parent)).toEqual([
       null,
       expect.objectContaining({ timeline: old, revision: a, reason: "restore" }),
     ]);
     expect(await scenario.restoredKeys()).toEqual(["a", "new"]);
-    const again = await scenario.inspect(["--timeline=1"], (member) => [
+    const [keys, revision] = await scenario.inspect(["--timeline=1"], (member) => [
       keysOf(member).length,
       member.store.currentRevision,
     ]);
-    expect(again).toEqual([6, a + 5 + 2_000_000_000]);
+    expect(keys).toBe(6);
+    expect(revision).toBeGreaterThan(restarted);
+    const low = scenario.restoreArguments("--timeline=1", "--bump-revision=1000000000", "--dry-run");
+    expect((await scenario.run(...low.args)).stderr).toContain(`clients may have seen revision ${restarted}`);
   });
 
   test("a new cluster with the old cluster's ID does not continue its timeline", async () => {

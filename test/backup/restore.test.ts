@@ -48,8 +48,11 @@ test("the latest state has the member's hash, leases, users and roles", async ()
   // A graceful stop uploads the remaining changes.
   await scenario.stop();
   expect(await scenario.inspect(["--bump-revision=0"], stateOf)).toEqual(expected);
-  const raised = await scenario.inspect([], ({ store }) => [store.currentRevision, store.compactRevision]);
-  expect(raised).toEqual([1_000_000_051, 1_000_000_051]);
+  const raised = await scenario.inspect(["--bump-revision=1000"], ({ store }) => [
+    store.currentRevision,
+    store.compactRevision,
+  ]);
+  expect(raised).toEqual([1_051, 1_051]);
 });
 
 test("a time selects the writes up to that millisecond, and a dry run names the revision", async () => {

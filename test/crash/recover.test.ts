@@ -314,17 +314,20 @@ test.each([
     // A very late crash leaves only the plan file to remove.
     if (!isFinished && (await host.clusterIdOf("/m0", walDirs?.[0])) === prepared.findings.clusterId)
       await host.recover(options);
+    const revisions = new Set<number>();
     for (const directory of from) {
       const { source, release } = await readDataDir(host.platform.disk, directory, walDirs?.[0]);
       release();
       const position = { term: 1, index: from.length };
-      const revision = expect.closeTo(lostCluster.revision + 1_000_000_000, -2) as number;
-      expect(source, `operation ${operation}`).toMatchObject({ damage: [], databases: [{ position, revision }] });
+      expect(source, `operation ${operation}`).toMatchObject({ damage: [], databases: [{ position }] });
+      revisions.add(source.databases[0].revision);
       expect(host.platform.disk.list(directory).filter((name) => name.startsWith("member"))).toHaveLength(2);
       if (walDirs === undefined) continue;
       const quarantined = expect.stringMatching(/^before-/) as string;
       expect(host.platform.disk.list(walDirs[0])).toEqual([expect.stringMatching(/\.wal$/), quarantined]);
     }
+    expect(revisions.size).toBe(1);
+    expect([...revisions][0]).toBeGreaterThan(lostCluster.revision + 1_000_000_000);
   }
   expect(crashes).toBeGreaterThan(fullOr(5, 1));
 });

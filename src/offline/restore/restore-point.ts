@@ -15,6 +15,7 @@ import { materialize, type MaterializeOptions } from "./materialize.ts";
 import { type ClusterFlags, type NewCluster, newCluster } from "./new-cluster.ts";
 import { addMembers, bumpRevision, clearBucket, trimMembers } from "./new-member.ts";
 import type { RestorePlan } from "./restore-plan.ts";
+import { startRevision } from "./start-revision.ts";
 
 export interface MemberOptions extends ClusterFlags {
   readonly dataDir: string;
@@ -34,12 +35,9 @@ export interface RestoredPoint {
   readonly memberCount: number;
 }
 
-/** The bump that etcd recommends for Kubernetes. */
-const bumpStep = 1_000_000_000;
-
-/** A multiple of the step that also exceeds the revisions of earlier restores, which clients may have seen. */
-export function defaultBump(revision: number, highestRevision: number): number {
-  return bumpStep * (1 + Math.round(Math.max(0, highestRevision - revision) / bumpStep));
+/** Differs with every call, so the members of one cluster must be given the first member's. */
+export function defaultBump(revision: number, highestRevision: number, nowMs: number): number {
+  return startRevision(Math.max(revision, highestRevision), nowMs) - revision;
 }
 
 /** Durable when the promise resolves. A failure leaves no member, and the restore can be repeated. */
@@ -60,8 +58,8 @@ export async function restorePoint(
     writeOrigin(platform.disk, memberDir, origin);
     return { cluster, point };
   });
-  const startRevision = point.revision + options.bumpRevision;
-  return { point, startRevision, clusterId: cluster.clusterId, memberCount: cluster.members.length };
+  const { clusterId, members } = cluster;
+  return { point, startRevision: point.revision + options.bumpRevision, clusterId, memberCount: members.length };
 }
 
 /** @returns the new cluster, and the peer URLs of the replaced one if it wrote a timeline. */
@@ -96,8 +94,8 @@ async function replaceCluster(
 }
 
 /**
- * Becomes part of the cluster token. Each machine restores independently, and "20m ago" selects a different point on each:
- * such members get different cluster IDs and reject each other, instead of serving different data.
+ * Becomes part of the cluster token. Each machine restores independently, and "20m ago" and the default bump differ on each:
+ * such members get different cluster IDs and reject each other, instead of serving different data or revisions.
  */
 function stateDigest(backend: Backend, keysOrigin: string): string {
   const hash = createHash("sha256").update(`${keysOrigin} ${readScheduledCompact(backend)}`);

@@ -8,14 +8,12 @@ import { unfinishedMember } from "../../server/bootstrap/interrupted-restore.ts"
 import { readEntries } from "../../storage/wal/salvage.ts";
 import type { Entry } from "../../wire/raft/types.ts";
 import { newCluster } from "../../offline/restore/new-cluster.ts";
+import { startRevision } from "../../offline/restore/start-revision.ts";
 import { type ChosenMember, chooseMembers, membersAfter } from "./new-cluster-members.ts";
 import { outputDirName, initialClusterOf, type NewMember, type Plan } from "./plan.ts";
 import type { Selection, State } from "./select-source.ts";
 import { dedicatedWalOf } from "./read-source.ts";
 import { type RemoteLocation, highestRevision, type Source } from "./source.ts";
-
-/** The revision bump that etcd recommends: more than any client can have seen beyond the sources. */
-const revisionsSkipped = 1_000_000_000;
 
 /** The entries after the state's database. */
 export function entriesOf(disk: Disk, { history }: State, { stretches }: Selection): Entry[] {
@@ -52,10 +50,11 @@ export interface PlanOptions {
   readonly to: string;
   /** The cluster token, which makes the new IDs unique. */
   readonly token: string;
+  readonly nowMs: number;
 }
 
 export function planRecovery(disk: Disk, options: PlanOptions): Plan {
-  const { sources, state, entries, initialCluster, to, token } = options;
+  const { sources, state, entries, initialCluster, to, token, nowMs } = options;
   const old = membersAfter(state.database, entries);
   const chosen = chooseMembers(old, initialCluster);
   if (chosen.length === 0) throw new Error("the sources list no voter: name members with --initial-cluster");
@@ -91,7 +90,7 @@ export function planRecovery(disk: Disk, options: PlanOptions): Plan {
     newClusterId: formatId(cluster.clusterId),
     token,
     members,
-    revision: highestRevision(sources) + entries.length + revisionsSkipped,
+    revision: startRevision(highestRevision(sources) + entries.length, nowMs),
   };
 }
 

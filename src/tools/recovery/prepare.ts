@@ -116,13 +116,13 @@ async function assess(
 async function planWork(
   { disk, random }: Platform,
   { to = "", initialCluster = "" }: RecoveryOptions,
-  { clusterId, selection }: Findings,
+  { clusterId, selection, nowMs }: Findings,
   state: State,
   entries = entriesOf(disk, state, selection),
 ): Promise<Work> {
   const sources = selection.assessments.map(({ source }) => source);
   const token = `recovered-${formatId(clusterId)}-${random.uint32().toString(16)}${random.uint32().toString(16)}`;
-  const plan = planRecovery(disk, { sources, state, entries, initialCluster, to, token });
+  const plan = planRecovery(disk, { sources, state, entries, initialCluster, to, token, nowMs });
   checkTargets(disk, plan);
   return { plan, state, entries, strategy: await selectCopyStrategy(disk, plan, state) };
 }

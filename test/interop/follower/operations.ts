@@ -180,9 +180,12 @@ export const operations = {
       const { site, follower } = scene;
       await scene.write();
       const { revision } = await site.cluster.running(follower.member).status();
-      await restoreInPlace(scene, (flags) =>
-        site.run("restore", `--from=${site.repository}`, `--to-revision=${revision}`, ...flags),
-      );
+      let target = [`--to-revision=${revision}`];
+      await restoreInPlace(scene, async (flags) => {
+        const result = await site.run("restore", `--from=${site.repository}`, ...target, ...flags);
+        target = /to the same point with: (.*)/.exec(result.stdout)?.[1].split(" ") ?? target;
+        return result;
+      });
     },
   },
 } as const satisfies Record<string, Operation>;

@@ -8,7 +8,8 @@ export const restoreCommand: Command = {
   summary: "Restores a member's data directory from a backup repository, to a time, a revision or the latest state",
   description:
     "Downloads a base, replays the changes after it, and writes the data directory of one member of a new cluster. " +
-    "Stop the API servers and all old members first. Without --to-time, --to-revision or --to-index, it restores the latest state.",
+    "Stop the API servers and all old members first. Without --to-time, --to-revision or --to-index, it restores the latest state. " +
+    "Restore one member, and pass the flags that it prints to the others.",
   example:
     'quorate restore --from s3://backups/etcd --to-time "20m ago" --dry-run\n' +
     "quorate restore --from s3://backups/etcd --data-dir /var/lib/etcd",
@@ -52,9 +53,9 @@ export const restoreCommand: Command = {
     {
       name: "bump-revision",
       type: "unsigned",
-      initial: 1_000_000_000n,
+      initial: 0n,
       usage:
-        "raise the revision by this much; the default is multiplied until it exceeds every revision in the repository; 0 keeps the revision and the history",
+        "raise the revision by this much, as printed for the other members; 0 keeps the revision and the history; default: from the clock, beyond the revisions of all earlier restores",
     },
     {
       name: "mark-compacted",

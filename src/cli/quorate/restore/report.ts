@@ -65,7 +65,8 @@ export function resultText(report: PlanReport, result: RestoredPoint): string {
   const others =
     memberCount === 1
       ? ""
-      : `Restore the other members to the same point with: ${pinnedFlags(report, result).join(" ")}\n`;
+      : "Members reject each other unless they are restored to the same point and revision.\n" +
+        `Restore the other members to the same point with: ${pinnedFlags(report, result).join(" ")}\n`;
   return (
     `Restored ${describePoint(point)} to ${report.member.dataDir}.\n` +
     `The new cluster ${formatId(clusterId)} starts at revision ${startRevision}.\n${others}`

@@ -9,13 +9,14 @@ import { quiet } from "../../../platform/quiet-logger.ts";
 import { newCluster } from "../../../offline/restore/new-cluster.ts";
 import { checkRestorePaths } from "../../../offline/restore/paths.ts";
 import { planRestore, type RestoreTarget } from "../../../offline/restore/restore-plan.ts";
-import { defaultBump, type MemberOptions, restorePoint } from "../../../offline/restore/restore-point.ts";
+import { type MemberOptions, restorePoint } from "../../../offline/restore/restore-point.ts";
 import { checkAdvertised } from "../../../server/bootstrap/initial-cluster.ts";
 import type { Invocation } from "../../shared/command.ts";
 import { ConsoleLogger } from "../../shared/console-logger.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
 import type { FlagSet } from "../../shared/flags.ts";
 import { withRepository } from "../backup/repository-flags.ts";
+import { bumpOf, chooseBump } from "./bump.ts";
 import { planText, progressPrinter, reportJson, resultText } from "./report.ts";
 
 /** Tolerates clocks that differ between machines. */
@@ -44,8 +45,7 @@ async function restore(platform: Platform, { flags, terminal }: Invocation): Pro
   if (!isDryRun) checkRestorePaths(platform.disk, member);
   await withRepository(flags.text("from"), flags, platform, async (repository) => {
     const plan = await planRestore({ ...repository, clusterId }, target);
-    const { revision } = plan;
-    const bumpRevision = givenBump ?? defaultBump(revision ?? plan.end.revision, plan.highestRevision);
+    const { bumpRevision, bumpWarnings } = chooseBump(plan, givenBump, platform.clock.now());
     const warnings: string[] = [];
     const report = { url: repository.store.url, plan, time, bumpRevision, member, warnings };
     if (format === "simple")
@@ -55,7 +55,7 @@ async function restore(platform: Platform, { flags, terminal }: Invocation): Pro
       warnings.push(message);
       terminal.error.write(`Warning: ${message}\n`);
     };
-    for (const warning of plan.warnings) onWarning(warning);
+    for (const warning of [...plan.warnings, ...bumpWarnings]) onWarning(warning);
     const onProgress = progressPrinter(terminal.error, platform.clock);
     const result = isDryRun
       ? undefined
@@ -92,15 +92,6 @@ export function clusterIdOf(flags: FlagSet): string | undefined {
   const text = flags.text("cluster-id");
   if (!/^[0-9a-f]{1,16}$/i.test(text)) throw badArguments("--cluster-id must be hexadecimal, as backup list prints it");
   return BigInt(`0x${text}`).toString(16);
-}
-
-/** Undefined for the default. */
-function bumpOf(flags: FlagSet): number | undefined {
-  const bump = Number(flags.integer("bump-revision"));
-  if (flags.changed("mark-compacted") && flags.bool("mark-compacted") !== bump > 0)
-    throw badArguments("--mark-compacted must be true if --bump-revision is above 0, and false otherwise");
-  if (!Number.isSafeInteger(bump)) throw badArguments("--bump-revision must be below 2^53");
-  return flags.changed("bump-revision") ? bump : undefined;
 }
 
 async function memberOf(flags: FlagSet, platform: Platform): Promise<MemberOptions> {
