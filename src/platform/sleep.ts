@@ -1,7 +1,16 @@
 /** A delay for asynchronous code. */
 import type { Clock } from "./clock.ts";
 
-/** Resolves after `delayMs`. It cannot be canceled; for that, use {@link Clock.setTimer}. */
-export function sleep(clock: Pick<Clock, "setTimer">, delayMs: number): Promise<void> {
-  return new Promise((resolve) => void clock.setTimer(resolve, delayMs));
+/** Resolves after `delayMs`, or as soon as `signal` is aborted. It never rejects. */
+export function sleep(clock: Pick<Clock, "setTimer">, delayMs: number, signal?: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    if (signal?.aborted === true) return resolve();
+    const end = (): void => {
+      timer.cancel();
+      signal?.removeEventListener("abort", end);
+      resolve();
+    };
+    const timer = clock.setTimer(end, delayMs);
+    signal?.addEventListener("abort", end);
+  });
 }

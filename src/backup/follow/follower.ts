@@ -65,13 +65,14 @@ export class Follower {
 
   /** Resolves after `signal` is aborted and the remaining changes are uploaded. The caller has locked the work directory. */
   async run(signal: AbortSignal): Promise<void> {
+    const { clock } = this.#options.platform;
     while (!signal.aborted) {
       try {
         await this.#followWithReplica(signal);
-        await this.#pause(retryMs.poll, signal);
+        await sleep(clock, retryMs.poll, signal);
       } catch (error) {
         this.#report(error, signal);
-        await this.#pause(retryMs.start, signal);
+        await sleep(clock, retryMs.start, signal);
       }
     }
   }
@@ -100,7 +101,7 @@ export class Follower {
     const { clock } = platform;
     await this.#work.removeScratch();
     await this.#work.requireSpace(databaseBytes, true);
-    await this.#pause(this.#nextSnapshotMs - clock.monotonic(), signal);
+    await sleep(clock, Math.max(0, this.#nextSnapshotMs - clock.monotonic()), signal);
     signal.throwIfAborted();
     this.#log.info("downloading a snapshot for the replica", { size: databaseBytes });
     return this.#work
@@ -140,7 +141,7 @@ export class Follower {
           this.status.attach(backup, member);
         }
         if (result !== "failed") failurePause.reset();
-        if (result !== "behind") await this.#pause(result === "failed" ? failurePause.nextMs() : pollMs, signal);
+        if (result !== "behind") await sleep(clock, result === "failed" ? failurePause.nextMs() : pollMs, signal);
       }
     } finally {
       this.status.detach();
@@ -184,7 +185,7 @@ export class Follower {
         return await backup?.recordMismatch(error.matchedRevision);
       } catch (failure) {
         this.#report(failure, signal);
-        await this.#pause(retryMs.poll, signal);
+        await sleep(this.#options.platform.clock, retryMs.poll, signal);
       }
     }
   }
@@ -198,11 +199,5 @@ export class Follower {
       this.#loggedMs = clock.monotonic();
       this.#log.error("cannot follow the member; retrying", { error });
     }
-  }
-
-  /** Ends early when `signal` is aborted. */
-  async #pause(durationMs: number, signal: AbortSignal): Promise<void> {
-    for (let restMs = durationMs; restMs > 0 && !signal.aborted; restMs -= pollMs)
-      await sleep(this.#options.platform.clock, Math.min(restMs, pollMs));
   }
 }
