@@ -15,6 +15,7 @@ import {
 import type { Logger } from "../logger.ts";
 import { writeThenSync } from "../write-then-sync.ts";
 import { blocking, diskError, ignoring, inPool } from "./disk-calls.ts";
+import { flushStepBytes, freeStepBytes, isFreedInSteps, isPaced } from "./disk-pacing.ts";
 import { readAsync, type ReadSource } from "./disk-reads.ts";
 import { countFileBytes } from "./file-activity.ts";
 import { isListedAsLocked, openWithFlock, tryFlock } from "./flock.ts";
@@ -46,6 +47,8 @@ export class NodeFile implements DiskFile {
   readonly #usesThread: boolean;
   readonly #source: ReadSource;
   #isOpen = true;
+  /** Counted only in a paced process. */
+  #unflushedBytes = 0;
   /** On macOS, a second descriptor holds the lock. */
   #lockDescriptor: number | undefined;
   /** The descriptors on earlier mounts, which may have failed since. */
@@ -95,10 +98,11 @@ export class NodeFile implements DiskFile {
     return inPool(this.path, async () => {
       // A write can be short, after a signal or on a nearly full disk.
       for (let rest = sources, offset = position; rest.length > 0;) {
-        const bytesWritten = await writev(this.#descriptor, rest, offset);
+        const bytesWritten = await writev(this.#descriptor, isPaced() ? takeFirst(rest, flushStepBytes) : rest, offset);
         rest = dropFirst(rest, bytesWritten);
         offset += bytesWritten;
         countFileBytes(bytesWritten);
+        if (this.#isFlushDue(bytesWritten)) await fdatasync(this.#descriptor);
       }
     });
   }
@@ -110,6 +114,7 @@ export class NodeFile implements DiskFile {
         count += fs.writeSync(this.#descriptor, source, count, source.length - count, position + count);
       }
       countFileBytes(count);
+      if (this.#isFlushDue(count)) fs.fdatasyncSync(this.#descriptor);
     } catch (error) {
       throw diskError(this.path, error);
     }
@@ -217,11 +222,21 @@ export class NodeFile implements DiskFile {
     try {
       await inPool(this.path, async () => {
         if (this.#lockDescriptor !== undefined) await close(this.#lockDescriptor);
+        // After a failure, such as with a read-only descriptor, the close frees the rest.
+        if (isFreedInSteps(this.path)) await freeIfDeleted(this.#fd).catch(() => undefined);
         await close(this.#fd);
       });
     } catch (error) {
       this.#log.warn("failed to close a file", { path: this.path, error });
     }
+  }
+
+  #isFlushDue(writtenBytes: number): boolean {
+    if (!isPaced()) return false;
+    this.#unflushedBytes += writtenBytes;
+    if (this.#unflushedBytes < flushStepBytes) return false;
+    this.#unflushedBytes = 0;
+    return true;
   }
 
   async #closeFormerDescriptors(): Promise<void> {
@@ -248,6 +263,28 @@ export function toStatus(status: fs.Stats): FileStatus {
     inode: status.ino,
     links: status.nlink,
   };
+}
+
+/** Each fsync ends a transaction of the file system's journal. */
+async function freeIfDeleted(descriptor: number): Promise<void> {
+  const { nlink, size } = await fstat(descriptor);
+  if (nlink > 0) return;
+  for (let rest = size - freeStepBytes; rest > 0; rest -= freeStepBytes) {
+    await ftruncate(descriptor, rest);
+    await fsync(descriptor);
+  }
+}
+
+/** The first `count` bytes of `sources`. */
+function takeFirst(sources: readonly Uint8Array[], count: number): readonly Uint8Array[] {
+  const taken: Uint8Array[] = [];
+  let rest = count;
+  for (const source of sources) {
+    if (rest <= 0) break;
+    taken.push(source.subarray(0, rest));
+    rest -= source.length;
+  }
+  return taken;
 }
 
 /** `sources` without the first `count` bytes; empty in the usual case of a complete write. */

@@ -1,6 +1,6 @@
 /** The real file system. Every system error becomes a `DiskError`. */
 import * as fs from "node:fs";
-import { dirname } from "node:path";
+import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import type {
   DirectoryLock,
@@ -15,6 +15,7 @@ import type { Logger } from "../logger.ts";
 import { tryLockDirectory } from "./directory-lock.ts";
 import { blocking, diskError, hasCode, ignoring, inPool } from "./disk-calls.ts";
 import { NodeFile, toStatus } from "./disk-file.ts";
+import { freeStepBytes, isFreedInSteps } from "./disk-pacing.ts";
 import { isListedAsLocked } from "./flock.ts";
 import { InheritedOwners, unlessDenied } from "./inherited-owners.ts";
 
@@ -175,7 +176,8 @@ export class NodeDisk implements Disk {
     else blocking(path, () => fs.unlinkSync(path));
   }
 
-  removeAsync(path: string, options?: { recursive?: boolean }): Promise<void> {
+  async removeAsync(path: string, options?: { recursive?: boolean }): Promise<void> {
+    if (isFreedInSteps(path) && (await this.#removeLargeFiles(path, options?.recursive === true))) return;
     if (options?.recursive !== true) return inPool(path, () => fs.promises.unlink(path));
     return inPool(path, () => fs.promises.rm(path, { recursive: true, force: true }));
   }
@@ -201,6 +203,22 @@ export class NodeDisk implements Disk {
       blocking(path, () => fs.fsyncSync(descriptor));
     } finally {
       fs.closeSync(descriptor);
+    }
+  }
+
+  /** Deletes them while they are open, so that the close frees them in steps. @returns whether `path` itself is gone. */
+  async #removeLargeFiles(path: string, isRecursive: boolean): Promise<boolean> {
+    // The ordinary removal follows, and reports the errors.
+    try {
+      const status = await inPool(path, () => fs.promises.lstat(path));
+      if (status.isDirectory() && isRecursive)
+        for (const name of await this.listAsync(path)) await this.#removeLargeFiles(join(path, name), true);
+      if (!status.isFile() || status.size <= freeStepBytes) return false;
+      const file = await this.openAsync(path, "write");
+      await inPool(path, () => fs.promises.unlink(path)).finally(() => file.closeAsync());
+      return true;
+    } catch {
+      return false;
     }
   }
 
