@@ -25,8 +25,8 @@ export interface VerifyOutput {
 export interface BackupTool {
   /** @throws {MemoryLimitError} if a step could not start now. */
   requireMemory?(): void;
-  /** Restores the snapshot at `path` into `scratch` and hashes the result. */
-  verify(path: string, scratch: string, signal: AbortSignal): Promise<VerifyOutput>;
+  /** Restores the snapshot at `path` into `scratch` and hashes the result. @param isInPlace - checks it without a copy. */
+  verify(path: string, scratch: string, signal: AbortSignal, isInPlace?: boolean): Promise<VerifyOutput>;
   /** Encrypts `source` into the new file `target`. */
   encrypt(
     files: { source: string; target: string },
@@ -64,7 +64,8 @@ export function createBackupTool(program: ProgramCommand, { member, memory }: Pa
   const child = { program, memory, estimateBytes };
   return {
     requireMemory: () => memory.requireFree(estimateBytes()),
-    verify: (path, scratch, signal) => run(child, ["verify", path, `--scratch-dir=${scratch}`], signal),
+    verify: (path, scratch, signal, isInPlace = false) =>
+      run(child, ["verify", path, `--scratch-dir=${scratch}`, ...(isInPlace ? ["--in-place"] : [])], signal),
     encrypt: ({ source, target }, recipients, signal) =>
       run(child, ["encrypt", source, target, ...recipients.map((each) => `--recipient=${each}`)], signal),
   };

@@ -50,6 +50,19 @@ export async function copySnapshot(
   }
 }
 
+/** Checks the digest of an uncompressed snapshot. @throws {Error} as {@link copySnapshot}. */
+export async function checkSnapshot(disk: Disk, path: string): Promise<void> {
+  const file = describingFailure("open", path, () => disk.open(path, "read"));
+  try {
+    if (!hasDigest(file.size())) throw new Error("snapshot missing hash but --skip-hash-check=false");
+    const [length, hash] = [file.size() - digestSize, createHash("sha256")];
+    await copy(file, undefined, length, hash);
+    checkDigest(file, length, hash.digest());
+  } finally {
+    file.close();
+  }
+}
+
 async function unpack(disk: Disk, source: DiskFile, given: GivenFile, file: DiskFile): Promise<void> {
   const { unpackSnapshot } = await import("../unpack/unpack.ts");
   const directory = dirname(file.path);

@@ -1,5 +1,6 @@
 /** A test restore: restores a snapshot into a scratch directory and returns the HashKV of the result. */
 import { join } from "node:path";
+import type { Disk } from "../../platform/disk.ts";
 import { tryRemove } from "../../platform/try-remove.ts";
 import { BoltDb } from "../../storage/bbolt/db.ts";
 import { inTransaction } from "../inspect/database.ts";
@@ -7,7 +8,8 @@ import { type FileHash, hashKeyValues } from "../inspect/hash-kv.ts";
 import { unlinkedFiles } from "../inspect/temporary-files.ts";
 import type { GivenFile } from "../unpack/file-format.ts";
 import { quiet } from "../../platform/quiet-logger.ts";
-import { type RestoreHost, restoreSnapshot } from "./restore.ts";
+import { checkSnapshot } from "./copy-snapshot.ts";
+import { checkIntegrity, type RestoreHost, restoreSnapshot } from "./restore.ts";
 
 /**
  * @param scratch - a path that does not exist; it is removed afterwards.
@@ -37,13 +39,33 @@ export async function drill(
         initialMmapSize: 0n,
       },
     );
-    const db = BoltDb.open(disk, join(scratch, "member", "snap", "db"), { readOnly: true });
-    try {
-      return inTransaction(db, (tx) => hashKeyValues(tx, 0, unlinkedFiles(disk, join(scratch, "keys"))));
-    } finally {
-      db.close();
-    }
+    return hashDatabase(disk, join(scratch, "member", "snap", "db"), scratch);
   } finally {
     tryRemove(disk, scratch, host.log, { recursive: true });
+  }
+}
+
+/** As {@link drill} for an uncompressed snapshot, but writes no copy. A check of every page replaces the restore. */
+export async function drillInPlace(
+  { disk, log }: RestoreHost,
+  snapshotPath: string,
+  scratch: string,
+): Promise<FileHash> {
+  await checkSnapshot(disk, snapshotPath);
+  checkIntegrity(disk, snapshotPath);
+  try {
+    disk.makeDirectory(scratch);
+    return hashDatabase(disk, snapshotPath, scratch);
+  } finally {
+    tryRemove(disk, scratch, log, { recursive: true });
+  }
+}
+
+function hashDatabase(disk: Disk, path: string, scratch: string): FileHash {
+  const db = BoltDb.open(disk, path, { readOnly: true });
+  try {
+    return inTransaction(db, (tx) => hashKeyValues(tx, 0, unlinkedFiles(disk, join(scratch, "keys"))));
+  } finally {
+    db.close();
   }
 }

@@ -89,7 +89,8 @@ async function writeDatabase(
   }
 }
 
-function checkIntegrity(disk: Disk, path: string): void {
+/** @throws {Error} with etcd's text. */
+export function checkIntegrity(disk: Disk, path: string): void {
   const db = BoltDb.open(disk, path, { readOnly: true });
   try {
     const errors = checkDatabase(db);

@@ -12,7 +12,7 @@ import type { VerifyOutput } from "../../../backup/backup-tool.ts";
 import { describeDispute, recordOfFile, writeMetadata } from "../../../backup/catalog.ts";
 import { getMetadata } from "../../../backup/repository/snapshots.ts";
 import { writeChunks } from "../../../backup/store/transfer.ts";
-import { drill } from "../../../offline/restore/drill.ts";
+import { drill, drillInPlace } from "../../../offline/restore/drill.ts";
 import { formatOfPath } from "../../../offline/unpack/file-format.ts";
 import { decryptFile } from "../../../backup/encrypt.ts";
 import { directoryFlag } from "./list-command.ts";
@@ -49,6 +49,13 @@ export const verifyCommand: Command = {
       type: "bool",
       initial: false,
       usage: "verify only the newest snapshot, and the newest timeline from its last two bases",
+    },
+    {
+      name: "in-place",
+      type: "bool",
+      initial: false,
+      isHidden: true,
+      usage: "for the backup follower: check an uncompressed snapshot file without restoring a copy",
     },
     ...repositoryFlags,
   ],
@@ -96,7 +103,8 @@ async function verifyFile(path: string, shown: string, { flags, terminal }: Invo
   const output = await withCleanup(cleanUp, async (): Promise<VerifyOutput> => {
     if (isEncrypted) await decryptFile(disk, readLines(identityFile, "identity"), path, plain);
     const given = { name: shown, isDecrypted: isEncrypted };
-    const hash = await drill({ disk, clock: new NodeClock(), log }, plain, `${scratch}.drill`, given);
+    const check = flags.bool("in-place") ? drillInPlace : drill;
+    const hash = await check({ disk, clock: new NodeClock(), log }, plain, `${scratch}.drill`, given);
     const facts = recordOfFile(disk, path);
     if (facts?.disputed === true) terminal.error.write(`Warning: ${describeDispute(shown)}\n`);
     const asNoted = facts && facts.hash === hash.hash && facts.revision === hash.hashRevision;
