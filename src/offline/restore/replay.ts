@@ -5,10 +5,12 @@
  */
 import type { Point } from "../../backup/repository/repository.ts";
 import { assert } from "../../base/assert.ts";
+import { Membership } from "../../membership/membership.ts";
 import type { KeyValueHash } from "../../mvcc/hash.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { type Slicer, slicerOf } from "../../platform/slicer.ts";
 import { OfflineApplier } from "../../server/apply/offline-applier.ts";
+import { migrateToClusterVersion } from "../../server/cluster/version-monitor.ts";
 import { Backend } from "../../storage/backend/backend.ts";
 import { buckets } from "../../storage/backend/bucket.ts";
 import { metaKeys, readScheduledCompact, writeScheduledCompact } from "../../storage/backend/schema.ts";
@@ -137,6 +139,8 @@ export class Replay {
 
   /** Commits everything, without fsync. */
   async finish(): Promise<void> {
+    // No entry records a migration, and an older etcd refuses the storage version from before a downgrade.
+    migrateToClusterVersion(this.#backend, Membership.open(this.#backend, Infinity));
     await this.#commit();
     if (this.#options.keepHistory !== true) return;
     // The compactions were applied, because later transactions can depend on them, but their rows were not deleted.

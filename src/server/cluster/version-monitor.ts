@@ -55,6 +55,13 @@ export function storageVersion(backend: Backend): Version | undefined {
   return readTerm(backend) > 0 ? unmarkedStorageVersion : undefined;
 }
 
+/** Migrates a database that no member has open, as its member would have done after the last change of the cluster version. */
+export function migrateToClusterVersion(backend: Backend, { clusterVersion }: Membership): void {
+  if (clusterVersion === undefined || compareVersions(clusterVersion, minClusterVersion) === 0) return;
+  const row = storageVersionRow(clusterVersion);
+  if (row !== readStorageVersion(backend)) writeStorageVersion(backend, row);
+}
+
 /** Whether the cluster version was lowered and this member's files are not prepared for it yet. */
 export function isStorageAheadOfCluster(backend: Backend, { clusterVersion }: Membership): boolean {
   if (clusterVersion === undefined || compareVersions(clusterVersion, minClusterVersion) === 0) return false;
