@@ -369,9 +369,13 @@ export class Backend implements BackendReader {
     return snapshotImage(this.#file.db, this.#buffers.tree);
   }
 
-  /** Online defragmentation: copies the data into a new file and switches to it. Rows that are put meanwhile must be the newest. */
-  defragment(): Promise<void> {
-    return this.#changeFile(() => this.#defragmentNow());
+  /**
+   * Online defragmentation: copies the data into a new file and switches to it. Rows that are put meanwhile must be the newest.
+   *
+   * @param signal - ends the copy with an error. The old file stays in use.
+   */
+  defragment(signal?: AbortSignal): Promise<void> {
+    return this.#changeFile(() => this.#defragmentNow(signal));
   }
 
   /**
@@ -462,7 +466,7 @@ export class Backend implements BackendReader {
     }
   }
 
-  async #defragmentNow(): Promise<void> {
+  async #defragmentNow(signal: AbortSignal | undefined): Promise<void> {
     // Under load the next commit has already started. The copy catches up with it, as with any later one.
     // Without a commit, the writes stay buffered for the new file.
     await this.#tryCommit();
@@ -488,6 +492,7 @@ export class Backend implements BackendReader {
         failpoints: this.#options.failpoints ?? failpointsOff,
         commits: this.#commits,
         missed,
+        signal,
       });
       const old = this.#file.db;
       this.#file.db = copied;

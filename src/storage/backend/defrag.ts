@@ -31,6 +31,7 @@ export interface DefragParts {
   readonly commits: Pick<Commits, "beginSwitch" | "copied" | "fail">;
   /** @see Commits.missedByCopy */
   readonly missed: WriteBuffer[];
+  readonly signal: AbortSignal | undefined;
 }
 
 /** @returns the copy, in use under `path`, and its reader. */
@@ -47,7 +48,10 @@ export async function defragmentOnline(db: BoltDb, parts: DefragParts): Promise<
     next = await BoltDb.createUnsynced(disk, temporary, options, pace);
     await failAt(defragBeforeCopy, temporary);
     await failAt(defragdbFail, temporary);
-    const copy = new DenseCopy(db, next, pace, options.noSync !== true, (bytes) => commits.copied(bytes));
+    const copy = new DenseCopy(db, next, pace, options.noSync !== true, (bytes) => {
+      parts.signal?.throwIfAborted();
+      commits.copied(bytes);
+    });
     await copy.copyAll();
     if (options.noSync !== true) await next.startSyncing();
     await failAt(defragBeforeRename, temporary);
