@@ -9,6 +9,7 @@ import { type Undo, wrap } from "../../sim/world/wrap.ts";
 import { ContinuousBackup } from "../../src/backup/continuous/continuous-backup.ts";
 import { FollowedMember } from "../../src/backup/follow/followed-member.ts";
 import type { MemberEndpoint, MemberStatus } from "../../src/backup/follow/member-endpoint.ts";
+import { MemberReserve } from "../../src/backup/follow/member-reserve.ts";
 import { MemberWal } from "../../src/backup/follow/member-wal.ts";
 import { Replica } from "../../src/backup/follow/replica.ts";
 import { WorkDirectory } from "../../src/backup/follow/work-directory.ts";
@@ -111,11 +112,18 @@ async function follow(platform: Platform, seed: number): Promise<{ uploaded: str
   await replica.begin(undefined);
   const noBase = (): Promise<never> => Promise.reject(new Error("this test takes no base"));
   const parts = { platform, identity, replica, dataDir: "/data", endpoint: scripted.endpoint };
+  const reserve = new MemberReserve(platform, { dataDir: "/data", walDir: "/data/wal" });
   const member = new FollowedMember(
     {
       ...parts,
       wal: new MemberWal(disk, "/data/wal"),
-      work: new WorkDirectory(platform, "/follower"),
+      work: new WorkDirectory({
+        ...parts,
+        reserve,
+        workDir: "/follower",
+        repositoryDir: undefined,
+        isEncrypted: false,
+      }),
       tool: { verify: noBase, encrypt: noBase },
     },
     true,

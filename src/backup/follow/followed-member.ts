@@ -19,6 +19,7 @@ import { ConfirmedLog } from "./confirmed-log.ts";
 import type { MemberEndpoint, MemberIdentity, MemberStatus } from "./member-endpoint.ts";
 import type { MemberWal } from "./member-wal.ts";
 import { ReplicaCheck } from "./replica-check.ts";
+import { ReplicaShrinker } from "./replica-shrinker.ts";
 import { type Replica, ReplicaError } from "./replica.ts";
 import { takeBase } from "./take-base.ts";
 import type { WorkDirectory } from "./work-directory.ts";
@@ -57,6 +58,7 @@ export class FollowedMember implements SourceMember {
   readonly seesEveryCommit = false;
   readonly #parts: FollowedParts;
   readonly #check: ReplicaCheck;
+  readonly #shrinker: ReplicaShrinker;
   #members: readonly Member[] = [];
   #hasLeader = false;
   /** Monotonic. */
@@ -72,6 +74,7 @@ export class FollowedMember implements SourceMember {
     this.scratchDir = parts.work.scratchDir;
     this.#parts = parts;
     this.#check = new ReplicaCheck(parts.endpoint, parts.replica);
+    this.#shrinker = new ReplicaShrinker(parts);
     this.#isContinuous = isNew;
   }
 
@@ -132,6 +135,7 @@ export class FollowedMember implements SourceMember {
     if (index > this.committedLog.index) this.committedLog.confirm(await this.#check.compareRevisions(status));
     await this.#check.compareHashes();
     if (index === status.appliedIndex) this.#caughtUpMs = startedMs;
+    if (!hasMore) this.#shrinker.follow(status.databaseBytes);
     this.#isContinuous = true;
     return hasMore ? "behind" : "current";
   }

@@ -1,6 +1,6 @@
 /**
  * `quorate backup follow`: keeps a replica and an uploader running for one member (docs/decisions/0023-backup-follower.md).
- * Both outlast an unreachable member. Both are replaced when the replica cannot continue.
+ * Both outlast an unreachable member. Both are replaced when the replica cannot continue, and stop when the member needs the space.
  */
 import { InvariantError } from "../../base/assert.ts";
 import { Backoff } from "../../base/backoff.ts";
@@ -14,10 +14,14 @@ import type { ContinuousSettings } from "../backup-settings.ts";
 import type { Parent } from "../backup-tool.ts";
 import type { BackupHost } from "../continuous/context.ts";
 import { ContinuousBackup } from "../continuous/continuous-backup.ts";
+import { StoreError } from "../store/object-store.ts";
+import { abortWhen } from "./abort-when.ts";
 import { checkMember } from "./check-member.ts";
 import { FollowedMember, type PollResult } from "./followed-member.ts";
 import { FollowerStatus } from "./follower-status.ts";
+import { guardedStore } from "./guarded-store.ts";
 import type { MemberEndpoint, MemberIdentity } from "./member-endpoint.ts";
+import { MemberReserve, SpaceError } from "./member-reserve.ts";
 import { MemberWal } from "./member-wal.ts";
 import { HashMismatchError } from "./replica-check.ts";
 import { type Replica, ReplicaError } from "./replica.ts";
@@ -33,6 +37,8 @@ const repeatedErrorMs = 60_000;
 const snapshotPauseMs = { first: 1_000, max: 600_000 };
 /** A replica that lasts this long ends a series of failures. */
 const steadyMs = 60_000;
+/** A replay's size is only estimated, so one that ran out of space would do so again. */
+const replayPauseMs = 600_000;
 
 export interface FollowerOptions {
   readonly platform: Platform;
@@ -48,18 +54,26 @@ export interface FollowerOptions {
 export class Follower {
   readonly status: FollowerStatus;
   readonly #options: FollowerOptions;
+  readonly #reserve: MemberReserve;
   readonly #work: WorkDirectory;
   readonly #log: Logger;
   readonly #snapshotPause = new Backoff(snapshotPauseMs);
   /** Monotonic times. */
   #nextSnapshotMs = 0;
+  #nextReplayMs = 0;
   #loggedMs = -Infinity;
 
   constructor(options: FollowerOptions) {
-    const { platform, settings, workDir } = options;
+    const { platform, settings } = options;
     this.status = new FollowerStatus(platform.clock, settings.intervalMs);
     this.#options = options;
-    this.#work = new WorkDirectory(platform, workDir);
+    this.#reserve = new MemberReserve(platform, options);
+    this.#work = new WorkDirectory({
+      ...options,
+      reserve: this.#reserve,
+      repositoryDir: settings.location.kind === "directory" ? settings.location.path : undefined,
+      isEncrypted: settings.recipientSources.length > 0,
+    });
     this.#log = platform.log.withCaller("backup/follow/follower.ts");
   }
 
@@ -68,12 +82,46 @@ export class Follower {
     const { clock } = this.#options.platform;
     while (!signal.aborted) {
       try {
-        await this.#followWithReplica(signal);
-        await sleep(clock, retryMs.poll, signal);
+        await this.#releaseSpace();
+        if (await this.#followWhileSpaceLasts(signal)) await sleep(clock, retryMs.poll, signal);
       } catch (error) {
         this.#report(error, signal);
         await sleep(clock, retryMs.start, signal);
       }
+    }
+  }
+
+  /** Deletes the scratch files and, if the member still lacks its reserve, the replica. @throws {SpaceError} in that case. */
+  async #releaseSpace(): Promise<void> {
+    await this.#work.removeScratch();
+    const shortage = await this.#reserve.lastingShortage(this.#options.workDir);
+    if (shortage === undefined) return;
+    if (await this.#work.hasReplica()) {
+      this.#log.error(
+        "deleting the replica to leave its space to etcd; this follower backs up nothing until there is more",
+        {
+          error: shortage,
+        },
+      );
+      await this.#work.removeReplica();
+    }
+    throw shortage;
+  }
+
+  /** @returns false if a shortage has ended it. */
+  async #followWhileSpaceLasts(signal: AbortSignal): Promise<boolean> {
+    const { platform, workDir } = this.#options;
+    let shortage: SpaceError | undefined;
+    const check = async (): Promise<SpaceError | undefined> => (shortage = await this.#reserve.shortage(workDir));
+    try {
+      await abortWhen(platform.clock, check, signal, (either) => this.#followWithReplica(either));
+      return true;
+    } catch (error) {
+      if (error !== shortage) throw error;
+      this.#log.warn("interrupting the backup for lack of space", { error });
+      this.status.failure = messageOf(error);
+      this.#nextReplayMs = platform.clock.monotonic() + replayPauseMs;
+      return false;
     }
   }
 
@@ -97,15 +145,13 @@ export class Follower {
   }
 
   async #createReplica(wal: MemberWal, databaseBytes: number, signal: AbortSignal): Promise<Replica> {
-    const { platform, endpoint } = this.#options;
-    const { clock } = platform;
-    await this.#work.removeScratch();
-    await this.#work.requireSpace(databaseBytes, true);
+    const { clock } = this.#options.platform;
+    await this.#work.requireSpaceForBase(databaseBytes, true);
     await sleep(clock, Math.max(0, this.#nextSnapshotMs - clock.monotonic()), signal);
     signal.throwIfAborted();
     this.#log.info("downloading a snapshot for the replica", { size: databaseBytes });
     return this.#work
-      .createReplica(endpoint, wal, signal)
+      .createReplica(wal, signal)
       .finally(() => (this.#nextSnapshotMs = clock.monotonic() + this.#snapshotPause.nextMs()));
   }
 
@@ -117,10 +163,10 @@ export class Follower {
     isNew: boolean,
     signal: AbortSignal,
   ): Promise<void> {
-    const { platform, settings, openHost } = this.#options;
+    const { platform, settings } = this.#options;
     const { clock } = platform;
     const startedMs = clock.monotonic();
-    const host = await openHost({ backend: replica, store: replica.store });
+    const host = await this.#openHost(replica);
     const parts = { ...this.#options, work: this.#work, tool: host.tool, identity, wal, replica };
     const member = new FollowedMember(parts, isNew);
     const failurePause = new Backoff(failurePauseMs);
@@ -149,6 +195,26 @@ export class Follower {
       if (backup === undefined) host.store.close();
       else await backup.stop();
     }
+  }
+
+  /** A host whose verification and directory repository leave the member's reserve. */
+  async #openHost(replica: Replica): Promise<BackupHost> {
+    const { platform, settings, endpoint, openHost } = this.#options;
+    const { location } = settings;
+    const host = await openHost({ backend: replica, store: replica.store });
+    const verifyNewest: BackupHost["verifyNewest"] = async (...args) => {
+      if (platform.clock.monotonic() < this.#nextReplayMs)
+        throw new SpaceError("no replay starts for some minutes after a lack of space");
+      await this.#work.requireSpace(replica.size);
+      await host.verifyNewest(...args);
+    };
+    if (location.kind !== "directory") return { ...host, verifyNewest };
+    const admit = (bytes: number): Promise<void> =>
+      this.#reserve.requireLasting(location.path, bytes, endpoint.quotaBytes).catch((error: unknown) => {
+        // The store reports its own failures better.
+        if (error instanceof SpaceError) throw new StoreError(error.message, false);
+      });
+    return { ...host, verifyNewest, store: guardedStore(host.store, admit) };
   }
 
   /** @throws {ReplicaError} */

@@ -16,6 +16,8 @@ import type { KeyValue } from "../../wire/gen/mvccpb/kv.ts";
 /** A later minor version may change the WAL, or apply entries differently. */
 const testedVersions = ["3.5", "3.6", "3.7"];
 const callOptions = { timeoutMs: 2_000, isDiagnostic: true };
+/** etcd 3.5 does not report its quota. */
+const defaultQuotaBytes = 2 ** 31;
 /** No cluster reaches it, so a request for its hash only checks the caller's permission. */
 const unreachableRevision = 2n ** 62n;
 
@@ -41,6 +43,8 @@ export interface KeyRead {
 
 export class MemberEndpoint {
   readonly url: string;
+  /** The member's `--quota-backend-bytes`, as of its last response. Negative if it has none. */
+  quotaBytes = defaultQuotaBytes;
   readonly #platform: Platform;
   readonly #client: Client;
   readonly #collector: HashCollector;
@@ -137,9 +141,11 @@ export class MemberEndpoint {
     }
   }
 
-  #status(): Promise<StatusResponse> {
+  async #status(): Promise<StatusResponse> {
     // The caller paces its attempts, and the backoff would grow to minutes while the member is down.
     this.#client.channel.resetBackoff();
-    return this.#client.call(methods.status, {}, callOptions);
+    const status = await this.#client.call(methods.status, {}, callOptions);
+    this.quotaBytes = Number(status.dbSizeQuota) || defaultQuotaBytes;
+    return status;
   }
 }

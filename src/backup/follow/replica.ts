@@ -59,8 +59,9 @@ export class Replica {
   #progress: Progress | undefined;
   #term: number;
   #compacting: Promise<void> | undefined;
+  #defragmenting: Promise<void> | undefined;
   #failure: Error | undefined;
-  #isClosed = false;
+  readonly #closing = new AbortController();
   /** Such an entry has been applied, and no write since. */
   #isDisputed = false;
 
@@ -168,9 +169,20 @@ export class Replica {
     }
   }
 
+  get isCompacting(): boolean {
+    return this.#applier.store.pendingCompactions > 0;
+  }
+
+  /** Entries are applied meanwhile. One call at a time. Rejects if the replica is closed first. */
+  defragment(): Promise<void> {
+    if (this.#closing.signal.aborted) return Promise.reject(new Error("the replica is closed"));
+    return (this.#defragmenting = this.#backend.defragment(this.#closing.signal));
+  }
+
   async close(): Promise<void> {
-    this.#isClosed = true;
+    this.#closing.abort();
     await this.#compacting;
+    await this.#defragmenting?.catch(() => undefined);
     // The consistent index is written only while the applier is open. If this fails, the previous commit remains.
     await this.#backend.commit().catch(() => undefined);
     await this.#applier.close();
@@ -192,7 +204,7 @@ export class Replica {
     const { store } = this.#applier;
     const pace = slicerOf(this.#platform.clock).pace("compaction");
     try {
-      while (store.pendingCompactions > 0 && !this.#isClosed) {
+      while (store.pendingCompactions > 0 && !this.#closing.signal.aborted) {
         if (store.stepCompaction(rowsPerStep) !== "more") await this.#backend.commit();
         await pace.nextSlice();
       }

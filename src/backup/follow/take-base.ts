@@ -51,13 +51,13 @@ export async function takeBase(parts: BaseParts, job: BaseJob): Promise<TakenBac
 async function takeCopy(parts: BaseParts, part: string, scratch: string, signal: AbortSignal): Promise<Copy> {
   const { platform, endpoint, work, replica, check, tool } = parts;
   tool.requireMemory?.();
-  await work.requireSpace((await endpoint.status()).databaseBytes, false);
-  await endpoint.download(part, signal);
+  await work.requireSpaceForBase((await endpoint.status()).databaseBytes, false);
+  await work.download(part, signal);
   const timeMs = platform.clock.now();
   const index = await indexOf(platform, part);
   // The snapshot belongs to the timeline only if the member has not been restored meanwhile.
   await parts.whenConfirmed(index);
-  const copy = await tool.verify(part, scratch, signal);
+  const copy = await tool.verify(part, scratch, signal, true);
   const own = await replica.hash(copy.hashRevision, signal);
   // Another attempt after a compaction would cost the member another snapshot.
   const isComparable = own?.compactRevision === copy.compactRevision;

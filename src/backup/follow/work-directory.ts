@@ -1,43 +1,58 @@
-/** The follower's own files: the replica, and the unencrypted copies of a base. */
+/** The follower's own files: the replica, and the unencrypted copies of a base. None is begun without the space for it. */
 import { join } from "node:path";
 import { digestSize } from "../../offline/inspect/snapshot-digest.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { sleep } from "../../platform/sleep.ts";
 import type { Entry } from "../../wire/raft/types.ts";
-import { spaceForBackup } from "../publish-snapshot.ts";
 import { isRequest } from "../repository/segment.ts";
+import { abortWhen } from "./abort-when.ts";
 import type { MemberEndpoint } from "./member-endpoint.ts";
+import type { MemberReserve } from "./member-reserve.ts";
 import type { MemberWal } from "./member-wal.ts";
 import { Replica } from "./replica.ts";
 
 /** A member may apply an entry before it has written it. */
 const walWait = { attempts: 50, pauseMs: 100 };
+const replicaName = "replica.db";
+
+export interface WorkParts {
+  readonly platform: Platform;
+  readonly endpoint: MemberEndpoint;
+  readonly reserve: MemberReserve;
+  /** Exists, and is locked. */
+  readonly workDir: string;
+  /** Undefined for a bucket. */
+  readonly repositoryDir: string | undefined;
+  readonly isEncrypted: boolean;
+}
 
 export class WorkDirectory {
   readonly scratchDir: string;
   readonly #platform: Platform;
-  readonly #path: string;
+  readonly #parts: WorkParts;
   readonly #replicaPath: string;
 
-  /** @param path - exists, and is locked. */
-  constructor(platform: Platform, path: string) {
-    this.scratchDir = join(path, "base.tmp");
-    this.#platform = platform;
-    this.#path = path;
-    this.#replicaPath = join(path, "replica.db");
+  constructor(parts: WorkParts) {
+    this.scratchDir = join(parts.workDir, "base.tmp");
+    this.#platform = parts.platform;
+    this.#parts = parts;
+    this.#replicaPath = join(parts.workDir, replicaName);
   }
 
   /** Undefined if there is none. @throws {ReplicaError} */
   async openReplica(): Promise<Replica | undefined> {
-    if ((await this.#platform.disk.statAsync(this.#replicaPath)) === undefined) return undefined;
-    return Replica.open(this.#platform, this.#replicaPath);
+    return (await this.hasReplica()) ? Replica.open(this.#platform, this.#replicaPath) : undefined;
+  }
+
+  async hasReplica(): Promise<boolean> {
+    return (await this.#platform.disk.statAsync(this.#replicaPath)) !== undefined;
   }
 
   /** Downloads a snapshot. The caller has checked that there is no replica. */
-  async createReplica(endpoint: MemberEndpoint, wal: MemberWal, signal: AbortSignal): Promise<Replica> {
+  async createReplica(wal: MemberWal, signal: AbortSignal): Promise<Replica> {
     let replica: Replica | undefined;
     try {
-      await endpoint.download(this.#replicaPath, signal);
+      await this.download(this.#replicaPath, signal);
       await this.#removeDigest();
       replica = await Replica.open(this.#platform, this.#replicaPath);
       await replica.begin(await this.#lastRequest(wal, replica));
@@ -49,28 +64,42 @@ export class WorkDirectory {
     }
   }
 
-  /** Removes what an interrupted base has left. No base may be running. */
-  removeScratch(): Promise<void> {
-    return this.#platform.disk.removeAsync(this.scratchDir, { recursive: true });
+  /** A defragmentation blocks all of etcd's requests until every snapshot download has ended, so the download yields to it. */
+  download(path: string, signal: AbortSignal): Promise<void> {
+    const { endpoint, reserve } = this.#parts;
+    const check = async (): Promise<Error | undefined> =>
+      (await reserve.isDefragmenting())
+        ? new Error("the download was ended, because the member defragments")
+        : undefined;
+    return abortWhen(this.#platform.clock, check, signal, (either) => endpoint.download(path, either));
+  }
+
+  /** Removes what an interrupted base or defragmentation has left. Neither may be running. */
+  async removeScratch(): Promise<void> {
+    const { disk } = this.#platform;
+    const { workDir } = this.#parts;
+    await disk.removeAsync(this.scratchDir, { recursive: true });
+    for (const name of await disk.listAsync(workDir))
+      if (name.startsWith(`${replicaName}.tmp.`)) await disk.removeAsync(join(workDir, name));
   }
 
   removeReplica(): Promise<void> {
     return this.#platform.disk.removeAsync(this.#replicaPath, { recursive: true });
   }
 
-  /**
-   * The member may share the disk, so nothing is downloaded that could fill it.
-   *
-   * @param includesReplica - a replica will be created before the base.
-   * @throws {Error}
-   */
-  async requireSpace(databaseBytes: number, includesReplica: boolean): Promise<void> {
-    const free = (await this.#platform.disk.volume(this.#path))?.freeBytes ?? Infinity;
-    const required = spaceForBackup(databaseBytes) + (includesReplica ? databaseBytes : 0);
-    if (free >= required) return;
-    throw new Error(
-      `no space in ${this.#path}: ${free} bytes are free, and a database of ${databaseBytes} bytes needs ${required}`,
-    );
+  /** @throws {SpaceError} */
+  requireSpace(bytes: number): Promise<void> {
+    return this.#parts.reserve.require(this.#parts.workDir, bytes);
+  }
+
+  /** @param includesReplica - a replica will be created before the base. @throws {SpaceError} */
+  async requireSpaceForBase(databaseBytes: number, includesReplica: boolean): Promise<void> {
+    const { reserve, endpoint, repositoryDir, isEncrypted } = this.#parts;
+    const replicas = includesReplica ? 1 : 0;
+    await this.requireSpace((replicas + (isEncrypted ? 2 : 1)) * databaseBytes);
+    // The download is usually on the same volume, and stays until the upload has ended.
+    if (repositoryDir !== undefined)
+      await reserve.requireLasting(repositoryDir, (replicas + 2) * databaseBytes, endpoint.quotaBytes);
   }
 
   async #removeDigest(): Promise<void> {
