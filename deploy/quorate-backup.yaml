@@ -31,7 +31,7 @@ spec:
           value: /etc/quorate-backup/aws-config
         - name: MALLOC_ARENA_MAX
           value: "1"
-      # The process listens as soon as it has checked the member and the repository.
+      # Fails once the host has replaced a mounted file, such as a renewed certificate. The new container mounts the new file.
       livenessProbe:
         httpGet: { host: 127.0.0.1, port: 2384, path: /livez }
         initialDelaySeconds: 10
