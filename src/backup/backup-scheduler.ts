@@ -14,6 +14,8 @@ import { formatDuration } from "../base/duration.ts";
 import { type BackupSettings, resolveRecipients } from "./backup-settings.ts";
 import type { BackupTool } from "./backup-tool.ts";
 import { clockToleranceMs, LastBackup, PastTime } from "./last-backup.ts";
+import { PlainDataError, refusalMessage } from "./repository/encryption.ts";
+import { requireEncryptionKept } from "./snapshot-pipeline.ts";
 import type { ObjectStore } from "./store/object-store.ts";
 import { type BackupJob, scratchDirOf, takeBackup, type TakenBackup } from "./take-backup.ts";
 
@@ -21,6 +23,8 @@ import { type BackupJob, scratchDirOf, takeBackup, type TakenBackup } from "./ta
 const clockRecheckMs = 60_000;
 /** How often the last backup is checked for being present and unchanged. In a bucket, each check is a request. */
 const checkIntervalMs = { directory: 30_000, bucket: 600_000 };
+/** That check lists the end of each timeline in the destination. */
+const encryptionCheckMs = 600_000;
 
 export class BackupScheduler implements ScheduledBackupCounters {
   readonly #settings: BackupSettings;
@@ -36,6 +40,7 @@ export class BackupScheduler implements ScheduledBackupCounters {
   #checking: Promise<void> | undefined;
   /** Monotonic. */
   #checkDueMs = 0;
+  #encryptionDueMs = 0;
   /** The time from which {@link nextAt} was computed. */
   #plannedAt = 0;
   #drilledAt: PastTime | undefined;
@@ -44,6 +49,7 @@ export class BackupScheduler implements ScheduledBackupCounters {
   successes = 0;
   failures = 0;
   skipped = 0;
+  isUnencryptedRefused = false;
 
   constructor(settings: BackupSettings, member: Member, tool: BackupTool, bucket?: ObjectStore) {
     this.#bucket = bucket;
@@ -113,10 +119,35 @@ export class BackupScheduler implements ScheduledBackupCounters {
       if (error instanceof InvariantError) throw error;
       if (!signal.aborted) this.#log.warn("failed to list the existing backups", { error: asError(error) });
     };
-    this.#checking = this.#last
-      .check(signal)
-      .then(report, fail)
-      .finally(() => (this.#checking = undefined));
+    const checks = [this.#last.check(signal).then(report, fail), this.#checkEncryption().catch(fail)];
+    this.#checking = Promise.all(checks).then(() => (this.#checking = undefined));
+  }
+
+  /** Reports a refusal before the next backup is due. */
+  async #checkEncryption(): Promise<void> {
+    const nowMs = this.#member.platform.clock.monotonic();
+    if (nowMs < this.#encryptionDueMs && !this.isUnencryptedRefused) return;
+    this.#encryptionDueMs = nowMs + encryptionCheckMs;
+    const { recipientSources: recipients } = this.#settings;
+    const job = { ...this.#settings, recipients, bucket: this.#bucket, signal: this.#stopping.signal };
+    try {
+      await requireEncryptionKept(this.#member.platform, job);
+      this.isUnencryptedRefused = false;
+    } catch (error) {
+      if (!(error instanceof PlainDataError)) throw error;
+      this.#noteRefusal(error);
+    }
+  }
+
+  #noteRefusal(error: PlainDataError): void {
+    if (this.isUnencryptedRefused) return;
+    this.isUnencryptedRefused = true;
+    this.#member.events.record({
+      kind: "backup",
+      level: "problem",
+      summary: `No scheduled backup is taken: ${error.message}`,
+    });
+    this.#log.error(refusalMessage, { error });
   }
 
   /** Sets the timer for the next scheduled time. */
@@ -168,12 +199,16 @@ export class BackupScheduler implements ScheduledBackupCounters {
   }
 
   async #save(job: BackupJob): Promise<TakenBackup> {
-    if (this.#bucket === undefined) return takeBackup(job);
+    const bucket = this.#bucket;
+    if (bucket === undefined && job.recipients.length === 0) return takeBackup(job);
     const { disk } = this.#member.platform;
     const directory = scratchDirOf(this.#member, "scheduled");
     try {
       await disk.removeAsync(directory, { recursive: true });
-      return await takeBackup({ ...job, directory, bucket: this.#bucket });
+      return await takeBackup({
+        ...job,
+        ...(bucket === undefined ? { plainDirectory: directory } : { directory, bucket }),
+      });
     } finally {
       await tryRemoveAsync(disk, directory, this.#log, { recursive: true });
     }
@@ -182,7 +217,7 @@ export class BackupScheduler implements ScheduledBackupCounters {
   /** Rejects only with an `InvariantError`, which ends the process. */
   async #runBackup(): Promise<void> {
     const { clock } = this.#member.platform;
-    const { directory, retention, schedule, recipientSources } = this.#settings;
+    const { directory, retention, schedule, recipientSources, allowsUnencrypted } = this.#settings;
     const startedMs = clock.monotonic();
     try {
       const isUnconfirmed = !(await this.#confirm());
@@ -194,11 +229,13 @@ export class BackupScheduler implements ScheduledBackupCounters {
         directory,
         retention,
         schedule,
+        allowsUnencrypted,
         // Read each time, so that recipients can be changed without a restart.
         recipients: resolveRecipients(recipientSources, readUserText),
         signal: this.#stopping.signal,
         onVerified: () => (this.#drilledAt = new PastTime(clock)),
       });
+      this.isUnencryptedRefused = false;
       if (isUnconfirmed) {
         this.failures++;
         const summary = `The scheduled backup ${name} may be stale: no quorum confirmed it`;
@@ -231,6 +268,7 @@ export class BackupScheduler implements ScheduledBackupCounters {
     } catch (error) {
       if (error instanceof InvariantError) throw error;
       if (this.#stopping.signal.aborted) return;
+      if (error instanceof PlainDataError) this.#noteRefusal(error);
       this.failures++;
       const summary = `The scheduled backup failed: ${asError(error).message}`;
       this.#member.events.record({ kind: "backup", level: "problem", summary });

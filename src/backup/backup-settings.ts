@@ -16,9 +16,13 @@ export interface BackupSettings {
   readonly retention: Retention;
   /** age recipients (`age1...`) and paths of recipient files. Empty disables encryption. */
   readonly recipientSources: readonly string[];
+  /** Plain data may follow encrypted data; see repository/encryption.ts. */
+  readonly allowsUnencrypted?: boolean;
 }
 
-export interface ContinuousSettings extends Pick<BackupSettings, "retention" | "recipientSources"> {
+type SharedSettings = Pick<BackupSettings, "retention" | "recipientSources" | "allowsUnencrypted">;
+
+export interface ContinuousSettings extends SharedSettings {
   readonly location: RepositoryLocation;
   readonly intervalMs: number;
   readonly baseIntervalMs: number;
@@ -42,6 +46,7 @@ export interface BackupFlags {
   readonly "quorate-backup-s3-storage-class": string;
   readonly "quorate-backup-retention": string;
   readonly "quorate-backup-age-recipients": readonly string[];
+  readonly "quorate-backup-allow-unencrypted": boolean;
 }
 
 const locationFlags = ["backup-url", "backup-dir", "auto-join-restore-url"] as const;
@@ -57,6 +62,8 @@ export const baseIntervalMsMin = 1_000;
 export function backupSettings(values: BackupFlags): BackupSettings | undefined {
   const expression = values["quorate-backup-schedule"];
   if (expression === "") {
+    if (values["quorate-backup-allow-unencrypted"] && values["quorate-backup-url"] === "")
+      throw new Error("--quorate-backup-allow-unencrypted has no effect without --quorate-backup-url or a schedule");
     const dependent =
       values["quorate-backup-url"] === "" ? (["dir", "retention", "age-recipients"] as const) : (["dir"] as const);
     const ineffective = dependent.find((name) => values[`quorate-backup-${name}`].length > 0);
@@ -119,8 +126,12 @@ export function restoreSourceOf(values: BackupFlags): RepositoryLocation | undef
   return source;
 }
 
-function sharedSettings(values: BackupFlags): Pick<BackupSettings, "retention" | "recipientSources"> {
+function sharedSettings(values: BackupFlags): SharedSettings {
+  const allowsUnencrypted = values["quorate-backup-allow-unencrypted"];
+  if (allowsUnencrypted && values["quorate-backup-age-recipients"].length > 0)
+    throw new Error("--quorate-backup-allow-unencrypted and --quorate-backup-age-recipients exclude each other");
   return {
+    allowsUnencrypted,
     retention: parseFlag("backup-retention", () => parseRetention(values["quorate-backup-retention"])),
     recipientSources: values["quorate-backup-age-recipients"],
   };

@@ -1,7 +1,8 @@
 /**
  * The steps of every saved, scheduled and base backup. The file gets its final name only after all have succeeded:
  *
- *     1. The source writes a snapshot to `*.part`, and hashes both that copy and the member.
+ *     1. The source writes a snapshot to `*.part`, and hashes both that copy and the member. If the backup is to be
+ *        encrypted, that happens outside the destination.
  *     2. The hashes are compared with each other and with the peers.
  *     3. The file is encrypted, and published with its record. The retention is applied.
  */
@@ -13,7 +14,9 @@ import type { CopyCoverage } from "../server/contract/member.ts";
 import type { VerifyOutput } from "./backup-tool.ts";
 import { type BackupMetadata, backupName, isDisputed, removeStaleTempFiles } from "./catalog.ts";
 import type { FileDigest } from "./encrypt.ts";
+import { removePlainLeftovers } from "./plain-leftovers.ts";
 import { type Published, type PublishJob, publishInBucket, publishInDirectory } from "./publish-snapshot.ts";
+import { requirePlainRepository } from "./repository/encryption.ts";
 import type { RetentionJob } from "./snapshot-retention.ts";
 import { type DirectoryHost, DirectoryStore } from "./store/directory-store.ts";
 import { type ObjectStore, StoreError } from "./store/object-store.ts";
@@ -58,8 +61,12 @@ export interface SnapshotJob extends Pick<RetentionJob, "retention" | "schedule"
   /** The destination or, with a bucket, a scratch directory that the caller removes. */
   readonly directory: string;
   readonly bucket?: ObjectStore | undefined;
+  /** For the plain copies; the caller removes it. Required with recipients, unless `directory` is a scratch directory. */
+  readonly plainDirectory?: string | undefined;
   /** age recipients; empty disables encryption. */
   readonly recipients: readonly string[];
+  /** Plain data may follow encrypted data; see repository/encryption.ts. */
+  readonly allowsUnencrypted?: boolean | undefined;
   /** See {@link BackupMetadata.unconfirmed}. */
   readonly isUnconfirmed?: boolean;
   /** The previous backup is disputed, and is not in the destination. */
@@ -79,9 +86,28 @@ export interface SavedBackup extends Published {
 /** A concurrent compaction makes the hashes incomparable, and the backup is retried. */
 const attemptsMax = 3;
 
-export function tempFilesOf(directory: string, id: string): [part: string, encrypted: string, scratch: string] {
-  const part = join(directory, `.saving-${id}.part`);
-  return [part, `${part}.age`, `${part}.scratch`];
+export function tempFilesOf(
+  { directory, plainDirectory = directory }: Pick<SnapshotJob, "directory" | "plainDirectory">,
+  id: string,
+): [part: string, encrypted: string, scratch: string] {
+  const name = `.saving-${id}.part`;
+  return [join(plainDirectory, name), join(directory, `${name}.age`), join(plainDirectory, `${name}.scratch`)];
+}
+
+/** @throws {PlainDataError} if the backup would be the first plain one after encrypted ones. @throws {StoreError} */
+export async function requireEncryptionKept(
+  host: DirectoryHost,
+  job: Pick<SnapshotJob, "directory" | "bucket" | "recipients" | "allowsUnencrypted" | "signal">,
+): Promise<void> {
+  if (job.recipients.length > 0 || job.allowsUnencrypted === true) return;
+  await requirePlainRepository(destinationOf(host, job), { kind: "snapshot" }, job.signal);
+}
+
+function destinationOf(
+  host: DirectoryHost,
+  { bucket, directory }: Pick<SnapshotJob, "directory" | "bucket">,
+): ObjectStore {
+  return bucket ?? new DirectoryStore(host, directory);
 }
 
 /** @throws {Error} if no verified backup was produced. Only earlier backups remain in the destination then. */
@@ -92,12 +118,16 @@ export async function saveSnapshot<Copy extends SnapshotCopy>(
 ): Promise<SavedBackup & { readonly taken: Copy }> {
   const { disk, clock, log } = host;
   const { directory, recipients } = job;
-  const tempFiles = tempFilesOf(directory, source.id);
+  const isEncrypted = recipients.length > 0;
+  const tempFiles = tempFilesOf(job, source.id);
   const [part, encrypted, scratch] = tempFiles;
+  await requireEncryptionKept(host, job);
   await disk.makeDirectoryAsync(directory);
+  if (job.plainDirectory !== undefined) await disk.makeDirectoryAsync(job.plainDirectory);
   // Left over from a killed backup.
   for (const path of tempFiles) await disk.removeAsync(path, { recursive: true });
   await removeStaleTempFiles(host, directory, clock.now());
+  if (isEncrypted) await removePlainLeftovers(host, directory);
   try {
     const namesAtStart = await listDestination(host, job);
     const { taken, hash, wasCompared } = await takeVerified(host, source, part, scratch);
@@ -106,7 +136,8 @@ export async function saveSnapshot<Copy extends SnapshotCopy>(
     const isInconclusive = verdict.isDisputed || verdict.isInconclusive || job.isUnconfirmed === true;
     job.onVerified?.();
     const { clusterId, ...member } = await source.describe();
-    const isEncrypted = recipients.length > 0;
+    // Another writer may have begun to encrypt meanwhile.
+    await requireEncryptionKept(host, job);
     const digest = await (isEncrypted ? source.encrypt({ source: part, target: encrypted }) : taken.digest());
     // The retention considers the free space.
     if (isEncrypted) await tryRemoveAsync(disk, part, log);
@@ -144,9 +175,8 @@ export async function saveSnapshot<Copy extends SnapshotCopy>(
 
 /** Undefined if the listing fails: credentials that can only write are enough for a backup. */
 async function listDestination(host: DirectoryHost, job: SnapshotJob): Promise<ReadonlySet<string> | undefined> {
-  const store = job.bucket ?? new DirectoryStore(host, job.directory);
   try {
-    return new Set(await store.children("", job.signal));
+    return new Set(await destinationOf(host, job).children("", job.signal));
   } catch (error) {
     if (error instanceof StoreError) return undefined;
     throw error;
@@ -193,17 +223,25 @@ async function publish(
 ): Promise<Omit<SavedBackup, "wasCompared" | "isDisputed">> {
   const { disk, log } = host;
   const { directory, bucket } = job;
-  const name = await unusedName(host, directory, facts);
+  const name = await unusedName(host, job, facts);
   const named = { ...job, name, facts, log };
   if (bucket === undefined) return { name, ...(await publishInDirectory(host, { directory, path }, named)) };
   await disk.renameAsync(path, join(directory, name));
   return { name, ...(await publishInBucket(bucket, { disk, directory }, named)) };
 }
 
-/** Backups to one directory may finish in the same second; the later one is then named after the next second. */
-async function unusedName({ disk }: DirectoryHost, directory: string, facts: BackupMetadata): Promise<string> {
-  for (let at = Date.parse(facts.createdAt); ; at += 1000) {
-    const name = backupName(facts.clusterId, new Date(at).toISOString(), facts.revision, facts.recipients.length > 0);
-    if ((await disk.statAsync(join(directory, name))) === undefined) return name;
+/** Backups may finish in the same second; the later one is then named after the next second, whether or not both are encrypted. */
+async function unusedName(
+  { disk }: DirectoryHost,
+  { directory, namesAtStart }: Pick<SnapshotJob, "directory"> & Pick<PublishJob, "namesAtStart">,
+  { clusterId, createdAt, revision, recipients }: BackupMetadata,
+): Promise<string> {
+  const isUsed = async (name: string): Promise<boolean> =>
+    namesAtStart?.has(name) === true || (await disk.statAsync(join(directory, name))) !== undefined;
+  for (let at = Date.parse(createdAt); ; at += 1000) {
+    const [plain, encrypted] = [false, true].map((each) =>
+      backupName(clusterId, new Date(at).toISOString(), revision, each),
+    );
+    if (!(await isUsed(plain)) && !(await isUsed(encrypted))) return recipients.length > 0 ? encrypted : plain;
   }
 }

@@ -88,7 +88,7 @@ export async function takeBackup(job: BackupJob): Promise<TakenBackup> {
   return { ...saved, ...taken.position };
 }
 
-/** Where a backup is verified and encrypted before its upload. etcd ignores other names in `member`. */
+/** Where a backup is verified and encrypted before it reaches its destination. etcd ignores other names in `member`. */
 export function scratchDirOf({ config }: Member, purpose: "base" | "scheduled"): string {
   return join(config.dataDir, "member", `backup-${purpose}.tmp`);
 }
@@ -235,14 +235,16 @@ async function writePart(job: BackupJob, part: string, onRevision?: (revision: n
 }
 
 /** A full disk would harm the member, so a backup that would fill the disk is not started. */
-async function checkFreeSpace({ member, directory }: BackupJob, size: number): Promise<void> {
-  const free = (await member.platform.disk.volume(directory))?.freeBytes ?? Infinity;
+async function checkFreeSpace({ member, directory, plainDirectory }: BackupJob, size: number): Promise<void> {
   const required = spaceForBackup(size);
-  if (free >= required) return;
-  throw new Error(
-    `no space for a backup in ${directory}: ${free} bytes are free, ${required} are required (twice the ` +
-      `database's ${size}, and ${required - 2 * size} for the member)`,
-  );
+  for (const path of plainDirectory === undefined ? [directory] : [directory, plainDirectory]) {
+    const free = (await member.platform.disk.volume(path))?.freeBytes ?? Infinity;
+    if (free >= required) continue;
+    throw new Error(
+      `no space for a backup in ${path}: ${free} bytes are free, ${required} are required (twice the ` +
+        `database's ${size}, and ${required - 2 * size} for the member)`,
+    );
+  }
 }
 
 async function copyImage(job: BackupJob, image: SnapshotImage, part: string): Promise<FileDigest> {

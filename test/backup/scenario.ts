@@ -41,6 +41,9 @@ interface BackupOptions {
   readonly recipients?: readonly string[];
   readonly retention?: Retention;
   readonly baseIntervalMs?: number;
+  readonly allowsUnencrypted?: boolean;
+  /** Default: the backup catches up. */
+  readonly until?: (backup: MemberBackup) => boolean;
 }
 
 export class Scenario {
@@ -77,11 +80,13 @@ export class Scenario {
     recipients = [],
     retention = { count: 0, ageMs: 0 },
     baseIntervalMs = 3_600_000,
+    allowsUnencrypted = false,
+    until,
   }: BackupOptions = {}): Promise<void> {
     const { platform } = this.member;
     const { location } = this.target;
     this.backup = new MemberBackup(
-      { location, intervalMs: 10, baseIntervalMs, retention, recipientSources: recipients },
+      { location, intervalMs: 10, baseIntervalMs, retention, recipientSources: recipients, allowsUnencrypted },
       this.member,
       {
         store: await openStore(platform, location),
@@ -96,7 +101,7 @@ export class Scenario {
       },
     );
     this.backup.start();
-    await this.uploaded();
+    await (until === undefined ? this.uploaded() : eventually("the backup has started", () => until(this.backup)));
   }
 
   /** Waits until everything that was applied is restorable. */

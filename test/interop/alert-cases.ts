@@ -312,6 +312,7 @@ export const alertCases: readonly AlertCase[] = [
   alertCase("BackupLagging", "etcd_server_has_leader", [1, 0], {}, { quorate_backup_lag_seconds: steady(300) }),
   alertCase("BackupNotRestorable", "quorate_backup_window_end_revision", [0, "0+0x20 5+0x19"], {}),
   alertCase("BackupProblem", 'quorate_backup_problem{kind="damaged"}', [1, "0+0x35 1+0x4"], { kind: "damaged" }),
+  alertCase("BackupUnencryptedRefused", "quorate_backup_unencrypted_refused", ["0+0x39 1", 0], a),
   alertCase("BackupVerificationPostponed", "quorate_backup_verification_postponed", [1, "0+0x20 1+0x19"], {}),
   alertCase("BackupGap", "quorate_backup_gaps_total", ["0+0x30 1+0x9", 1], {}),
   // The gap was found before the first scrape.

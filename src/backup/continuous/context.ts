@@ -3,7 +3,9 @@ import type { Logger } from "../../platform/logger.ts";
 import type { Entry } from "../../wire/raft/types.ts";
 import type { ContinuousSettings } from "../backup-settings.ts";
 import type { BackupTool, TimelineVerifier } from "../backup-tool.ts";
+import { refusalMessage } from "../repository/encryption.ts";
 import type { ObjectStore } from "../store/object-store.ts";
+import { EncryptionGuard } from "./encryption-guard.ts";
 import { Recipients } from "./recipients.ts";
 import type { SourceMember } from "./source.ts";
 
@@ -38,6 +40,8 @@ export interface BackupContext extends Omit<UploadHost, "recipients"> {
   readonly settings: ContinuousSettings;
   readonly log: Logger;
   readonly recipients: Recipients;
+  /** Provides {@link store}. */
+  readonly encryption: EncryptionGuard;
   /** `CommittedLog.read` for concurrent callers. */
   readonly readLog: (from: number, bytesMax: number) => Promise<readonly Entry[] | undefined>;
   /** Aborted when the member stops. */
@@ -52,13 +56,27 @@ export function createContext(
   signal: AbortSignal,
 ): BackupContext {
   let reading: Promise<unknown> = Promise.resolve();
+  const { clock } = member.platform;
+  const log = member.platform.log.withCaller("backup/continuous/continuous-backup.ts");
+  const recipients = new Recipients(host.recipients, clock);
+  const encryption = new EncryptionGuard({
+    store: host.store,
+    recipients,
+    clock,
+    signal,
+    allowsUnencrypted: settings.allowsUnencrypted === true,
+    takeoverMsMin: takeoverMsMin(settings),
+    onRefused: (error) => reportProblem({ log, member }, refusalMessage, { error }),
+  });
   return {
     ...host,
+    store: encryption.store,
     member,
     settings,
     signal,
-    log: member.platform.log.withCaller("backup/continuous/continuous-backup.ts"),
-    recipients: new Recipients(host.recipients, member.platform.clock),
+    log,
+    recipients,
+    encryption,
     counters: host.counters ?? zeroCounters(),
     readLog(from, bytesMax) {
       const entries = reading.then(() => member.committedLog.read(from, bytesMax));
@@ -74,7 +92,11 @@ export function rankOf({ membership, memberId }: SourceMember): number {
 }
 
 /** Logs an error, and adds it to the member's event log. */
-export function reportProblem({ log, member }: BackupContext, message: string, fields: Record<string, unknown>): void {
+export function reportProblem(
+  { log, member }: Pick<BackupContext, "log" | "member">,
+  message: string,
+  fields: Record<string, unknown>,
+): void {
   log.error(message, fields);
   member.events?.record({ kind: "backup", level: "problem", summary: message[0].toUpperCase() + message.slice(1) });
 }
@@ -94,5 +116,9 @@ export interface Waits {
 export function waitsOf({ member, settings }: BackupContext): Waits {
   const rankMs = rankOf(member) * settings.intervalMs;
   const isAlone = member.membership.voters().every(({ id }) => id === member.memberId);
-  return { isAlone, rankMs, takeoverMs: 2 * settings.intervalMs + 1_000 + rankMs };
+  return { isAlone, rankMs, takeoverMs: takeoverMsMin(settings) + rankMs };
+}
+
+function takeoverMsMin({ intervalMs }: ContinuousSettings): number {
+  return 2 * intervalMs + 1_000;
 }

@@ -7,6 +7,7 @@ import { orTimeout } from "../../platform/or-timeout.ts";
 import { tryRemoveAsync } from "../../platform/try-remove.ts";
 import type { BackupProblem, ContinuousBackupCounters, TakenBase } from "../../server/contract/backup-counters.ts";
 import type { ContinuousSettings } from "../backup-settings.ts";
+import { removePlainLeftovers } from "../plain-leftovers.ts";
 import type { Base } from "../repository/keys.ts";
 import type { Point } from "../repository/repository.ts";
 import { type BackupContext, createContext, tickMs, type UploadHost, waitsOf } from "./context.ts";
@@ -84,6 +85,7 @@ export class ContinuousBackup implements ContinuousBackupCounters {
   }
 
   get problems(): BackupProblem[] {
+    if (this.isUnencryptedRefused) return [];
     const anchor = this.#anchor;
     const problems: BackupProblem[] = typeof anchor === "string" ? [anchor] : [];
     if (this.#role?.isUploader === true && this.#role.bases.rivals.length > 0) problems.push("other-cluster");
@@ -91,6 +93,10 @@ export class ContinuousBackup implements ContinuousBackupCounters {
     if (this.#role?.state.notes.some(({ kind }) => kind === "mismatch") === true) problems.push("mismatch");
     if (this.#role?.state.newest?.isDisputed === true) problems.push("disputed");
     return problems;
+  }
+
+  get isUnencryptedRefused(): boolean {
+    return this.#context.encryption.refusal !== undefined;
   }
 
   get lastBaseAt(): number {
@@ -115,6 +121,9 @@ export class ContinuousBackup implements ContinuousBackupCounters {
     // A member that was killed while it took a base left an unencrypted copy.
     this.#run(async () => {
       await tryRemoveAsync(disk, this.#member.scratchDir, this.#context.log, { recursive: true });
+      const { location, recipientSources } = this.#context.settings;
+      if (location.kind === "directory" && recipientSources.length > 0)
+        await removePlainLeftovers(this.#member.platform, location.path);
       await this.#step();
     });
   }
@@ -172,6 +181,7 @@ export class ContinuousBackup implements ContinuousBackupCounters {
   }
 
   #requireRole(): TimelineRole {
+    if (this.#context.encryption.refusal !== undefined) throw this.#context.encryption.refusal;
     if (this.#role !== undefined) return this.#role;
     throw new Error(`this member has no timeline in ${this.#context.store.url} yet; its server log has the cause`);
   }
@@ -189,11 +199,18 @@ export class ContinuousBackup implements ContinuousBackupCounters {
   }
 
   async #step(): Promise<void> {
+    this.#leaveIfRefused();
     if (this.#clock.monotonic() - this.#surveyedMs >= this.#surveyPeriodMs) await this.#survey();
     await this.#role?.step();
   }
 
+  /** Without a role, the member neither writes nor keeps another member from taking over. */
+  #leaveIfRefused(): void {
+    if (this.isUnencryptedRefused && this.#role !== undefined) this.#leave("this member has no age recipients");
+  }
+
   get #surveyPeriodMs(): number {
+    if (this.isUnencryptedRefused) return surveyMs.usual;
     if (this.#role === undefined) return surveyMs.withoutTimeline;
     const isNew = !waitsOf(this.#context).isAlone && this.#clock.monotonic() - this.#role.sinceMs < newTimelineMs;
     return isNew || this.window === undefined ? surveyMs.unsettled : surveyMs.usual;
@@ -220,6 +237,11 @@ export class ContinuousBackup implements ContinuousBackupCounters {
   async #readRepository(): Promise<void> {
     const { finder, lag, failures } = this.#parts;
     const current = this.#role?.state.timeline.id;
+    await this.#context.encryption.refresh(current, this.#role?.head.index);
+    if (this.isUnencryptedRefused) {
+      this.#surveyedMs = this.#clock.monotonic();
+      return this.#leaveIfRefused();
+    }
     const known = finder.ids.join();
     const search = await finder.search(current ?? "");
     this.#surveyedMs = this.#clock.monotonic();

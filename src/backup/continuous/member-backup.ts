@@ -27,7 +27,8 @@ export class MemberBackup extends ContinuousBackup {
 
   /** Has the uploader take a base now, so that it has the recipients of the segments. @throws {Error} */
   override async takeBase(): Promise<TakenBase> {
-    const uploader = this.report()?.isUploader === false ? uploaderIn(await this.#peers.poll()) : undefined;
+    const isStandby = this.report()?.isUploader === false || this.isUnencryptedRefused;
+    const uploader = isStandby ? uploaderIn(await this.#peers.poll()) : undefined;
     return uploader === undefined ? super.takeBase() : this.#peers.takeBase(uploader.id);
   }
 }

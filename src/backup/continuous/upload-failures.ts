@@ -1,6 +1,7 @@
 /** Consecutive failures of the backup loop: their backoff, and a log line at most once a minute. */
 import { InvariantError } from "../../base/assert.ts";
 import { backoffMs } from "../../base/backoff.ts";
+import { PlainDataError } from "../repository/encryption.ts";
 import { type BackupContext, reportProblem } from "./context.ts";
 import type { LagTracker } from "./lag-tracker.ts";
 
@@ -37,7 +38,8 @@ export class UploadFailures {
 
   failed(error: unknown): void {
     if (error instanceof InvariantError) throw error;
-    if (this.#context.signal.aborted) return;
+    // The guard has reported a refusal, and the member leaves its timeline next.
+    if (this.#context.signal.aborted || error instanceof PlainDataError) return;
     const nowMs = this.#context.member.platform.clock.monotonic();
     this.#context.counters.failures.changes++;
     this.#retryAtMs = nowMs + backoffMs(retryMs, this.#inARow++);

@@ -829,7 +829,13 @@ export const flags = {
     "Backups (quorate only)",
     strings,
     [],
-    "Encrypt backups to these age recipients (age1...), or to those in these files, one per line. Empty disables encryption.",
+    "Encrypt backups to these age recipients (age1...), or to those in these files, one per line. Without any, a member stores nothing in a repository whose newest backup is encrypted.",
+  ),
+  "quorate-backup-allow-unencrypted": flag(
+    "Backups (quorate only)",
+    bool,
+    false,
+    "Store unencrypted backups even if the newest one in the repository is encrypted.",
   ),
 
   "unsafe-no-fsync": flag("Unsafe", bool, false, "Disable fsync. A crash of the machine can lose acknowledged writes."),

@@ -10,6 +10,12 @@ import type { MetricsRegistry } from "./registry.ts";
 export function registerBackupMetrics(registry: MetricsRegistry, { scheduled, continuous }: BackupCounters): void {
   if (scheduled !== undefined) registerScheduled(registry, scheduled);
   if (continuous !== undefined) registerContinuous(registry, continuous);
+  if (scheduled === undefined && continuous === undefined) return;
+  registry.gauge(
+    "quorate_backup_unencrypted_refused",
+    "1 while nothing is backed up from here, because the repository is encrypted and no age recipients are set.",
+    () => (scheduled?.isUnencryptedRefused === true || continuous?.isUnencryptedRefused === true ? 1 : 0),
+  );
 }
 
 function registerContinuous(registry: MetricsRegistry, backup: ContinuousBackupCounters): void {

@@ -41,7 +41,12 @@ export interface TakenBase {
   readonly isDisputed?: boolean;
 }
 
-export interface ContinuousBackupCounters {
+interface WriterCounters {
+  /** The repository is encrypted and this writer has no age recipients, so it stores nothing. */
+  readonly isUnencryptedRefused: boolean;
+}
+
+export interface ContinuousBackupCounters extends WriterCounters {
   readonly isUploader: boolean;
   /** The age of the oldest applied request that is not known to be in the repository, or the time without a leader. */
   readonly lagMs: number;
@@ -59,7 +64,7 @@ export interface ContinuousBackupCounters {
   };
 }
 
-export interface ScheduledBackupCounters {
+export interface ScheduledBackupCounters extends WriterCounters {
   readonly isRunning: boolean;
   readonly nextAt: number;
   readonly lastSuccessAt: number;

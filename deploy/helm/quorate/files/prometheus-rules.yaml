@@ -574,6 +574,15 @@ groups:
           summary: The continuous backup of {{ $labels.job }} has the problem "{{ $labels.kind }}".
           runbook_url: docs/operations/troubleshooting.md#quoratebackupproblem
 
+      - alert: QuorateBackupUnencryptedRefused
+        expr: |
+          quorate_backup_unencrypted_refused > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} in {{ $labels.job }} backs up nothing, because it lacks the age recipients of its repository."
+          runbook_url: docs/operations/troubleshooting.md#quoratebackupunencryptedrefused
+
       - alert: QuorateBackupGap
         expr: |
           sum by (cluster, namespace, job) (

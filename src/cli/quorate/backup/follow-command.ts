@@ -2,7 +2,7 @@
 import { defaultBaseIntervalMs, defaultIntervalMs } from "../../../backup/backup-settings.ts";
 import type { Command } from "../../shared/command.ts";
 import { directoryFlag } from "./list-command.ts";
-import { recipientFlags } from "./recipients.ts";
+import { allowUnencryptedFlag, recipientFlags } from "./recipients.ts";
 import { s3WriteFlags } from "./repository-flags.ts";
 
 export const followCommand: Command = {
@@ -39,6 +39,7 @@ export const followCommand: Command = {
     },
     directoryFlag,
     ...recipientFlags,
+    allowUnencryptedFlag,
     ...s3WriteFlags,
     {
       name: "work-dir",

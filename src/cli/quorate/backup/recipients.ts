@@ -21,6 +21,22 @@ export const recipientFlags: readonly FlagSpec[] = [
   },
 ];
 
+/** For a command that writes to a repository. */
+export const allowUnencryptedFlag: FlagSpec = {
+  name: "allow-unencrypted",
+  type: "bool",
+  initial: false,
+  usage: "store unencrypted backups even if the newest one in the repository is encrypted",
+};
+
+/** @throws {CommandFailure} if recipients are given too. */
+export function allowsUnencrypted(flags: FlagSet): boolean {
+  const isAllowed = flags.bool(allowUnencryptedFlag.name);
+  if (isAllowed && (flags.list("recipient").length > 0 || flags.text("recipients-file") !== ""))
+    throw badArguments("--allow-unencrypted excludes --recipient and --recipients-file");
+  return isAllowed;
+}
+
 /** The recipients of both flags. @throws {CommandFailure} if the file is unreadable or empty. */
 export function recipientsOf(flags: FlagSet): string[] {
   const path = flags.text("recipients-file");

@@ -15,7 +15,7 @@ import { containsPath } from "../../../../base/file-path.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../../shared/failure.ts";
 import type { FlagSet } from "../../../shared/flags.ts";
 import { parseListenAddress } from "../../listen-address.ts";
-import { recipientsOf } from "../recipients.ts";
+import { allowsUnencrypted, recipientsOf } from "../recipients.ts";
 import { locationOf } from "../repository-flags.ts";
 
 export interface FollowSettings {
@@ -62,6 +62,7 @@ function continuousSettings(flags: FlagSet): ContinuousSettings {
     retention: asArgument("--retention: ", () => parseRetention(flags.text("retention"))),
     // The file is read again while the follower runs.
     recipientSources: [...flags.list("recipient"), ...(file === "" ? [] : [resolve(file)])],
+    allowsUnencrypted: allowsUnencrypted(flags),
   };
 }
 
