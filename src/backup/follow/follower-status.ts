@@ -38,6 +38,8 @@ export class FollowerStatus implements ContinuousBackupCounters {
   get unhealthyReason(): string | undefined {
     const { failure, problems, lagMs } = this;
     if (failure !== undefined) return `cannot follow the member: ${failure}`;
+    if (this.isUnencryptedRefused)
+      return "the repository is encrypted, but the follower has no age recipients: give it --recipients-file";
     if (this.#member?.receivesCommits === false)
       return "the member has no leader, or the follower has not caught up with it";
     if (problems.length > 0) return `the backup has a problem: ${problems.join(", ")}`;
@@ -46,6 +48,10 @@ export class FollowerStatus implements ContinuousBackupCounters {
 
   get isUploader(): boolean {
     return this.#backup?.isUploader ?? false;
+  }
+
+  get isUnencryptedRefused(): boolean {
+    return this.#backup?.isUnencryptedRefused ?? false;
   }
 
   get lagMs(): number {
