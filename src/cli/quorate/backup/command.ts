@@ -18,10 +18,10 @@ import { encryptCommand } from "./encrypt-command.ts";
 import { followCommand } from "./follow-command.ts";
 import { directoryFlag, listCommand } from "./list-command.ts";
 import type { Coverage } from "./peer-comparison.ts";
-import { recipientFlags, recipientsOf } from "./recipients.ts";
+import { allowsUnencrypted, allowUnencryptedFlag, recipientFlags, recipientsOf } from "./recipients.ts";
 import { locationOf, s3WriteFlags, withRepository } from "./repository-flags.ts";
 import { saveBackup } from "./save.ts";
-import { withScratch } from "./scratch.ts";
+import { requireOutside, withScratch } from "./scratch.ts";
 import { verifyCommand } from "./verify-command.ts";
 
 export const backupCommand: Command = {
@@ -44,13 +44,15 @@ export const backupCommand: Command = {
       flags: [
         directoryFlag,
         ...recipientFlags,
+        allowUnencryptedFlag,
         ...s3WriteFlags,
         {
           name: "scratch-dir",
           completes: "directory",
           type: "string",
           initial: "",
-          usage: "directory for the snapshot before its upload to S3; default: the temporary directory",
+          usage:
+            "directory for the snapshot before its encryption or its upload to S3; default: the temporary directory",
         },
         {
           name: "keep",
@@ -76,14 +78,17 @@ async function save(invocation: Invocation): Promise<void> {
   const { args, flags, terminal } = invocation;
   if (args.length > 0) throw badArguments("backup save takes no arguments");
   const recipients = recipientsOf(flags);
+  const encryption = { recipients, allowsUnencrypted: allowsUnencrypted(flags) };
   const location = locationOf(flags.text("dir"), flags);
+  const scratchDir = flags.text("scratch-dir");
+  if (location.kind === "directory" && recipients.length > 0) requireOutside(location.path, scratchDir, "scratch-dir");
   const context = await openContext(invocation);
   const { connect, endpoints, timeoutMs } = context;
   if (endpoints.length === 0) throw badArguments("--endpoints must name at least one endpoint");
   const log = new ConsoleLogger(terminal.error, "backup/save.ts");
   const host = { disk: new NodeDisk(log), clock: new NodeClock(), log };
   const retention = { count: Number(flags.integer("keep")), ageMs: 0 };
-  const saveTo = (directory: string, bucket?: ObjectStore): Promise<SavedBackup & Coverage> =>
+  const saveTo = (directory: string, bucket?: ObjectStore, plainDirectory?: string): Promise<SavedBackup & Coverage> =>
     request(
       saveFittest(context, terminal.error, async (endpoint) =>
         saveBackup(host, {
@@ -93,7 +98,8 @@ async function save(invocation: Invocation): Promise<void> {
           scansUpstream: flags.bool(scanUpstreamFlag.name),
           endpoint,
           directory,
-          recipients,
+          plainDirectory,
+          ...encryption,
           bucket,
           retention,
           timeoutMs,
@@ -104,9 +110,11 @@ async function save(invocation: Invocation): Promise<void> {
     withRepository(flags.text("dir"), flags, host, async ({ store }) => {
       // A wrong bucket or credential fails here, before the snapshot is taken.
       await store.children("");
-      return withScratch(flags.text("scratch-dir"), (directory) => saveTo(directory, store));
+      return withScratch(scratchDir, (directory) => saveTo(directory, store));
     });
-  const saved = await (location.kind === "s3" ? upload() : saveTo(location.path));
+  const saveLocally = (path: string): Promise<SavedBackup & Coverage> =>
+    recipients.length === 0 ? saveTo(path) : withScratch(scratchDir, (plain) => saveTo(path, undefined, plain));
+  const saved = await (location.kind === "s3" ? upload() : saveLocally(location.path));
   const { name, facts, removed, wasCompared, isDisputed, comparedRevision } = saved;
   if (wantsJson(flags))
     return terminal.output.write(

@@ -20,7 +20,8 @@ import { drill } from "../../../offline/restore/drill.ts";
 import { createEncrypter, digestFile, encryptFile } from "../../../backup/encrypt.ts";
 import { BackupComparison, type Coverage, type RemoteMember } from "./peer-comparison.ts";
 
-export type SaveOptions = RemoteMember & Pick<SnapshotJob, "directory" | "bucket" | "recipients" | "retention">;
+export type SaveOptions = RemoteMember &
+  Pick<SnapshotJob, "directory" | "bucket" | "plainDirectory" | "recipients" | "allowsUnencrypted" | "retention">;
 
 /** @throws {Error} if no verified backup was produced. Only earlier backups remain in the directory then. */
 export async function saveBackup(host: RestoreHost, options: SaveOptions): Promise<SavedBackup & Coverage> {
@@ -29,7 +30,7 @@ export async function saveBackup(host: RestoreHost, options: SaveOptions): Promi
   const comparison = new BackupComparison(host, options);
   const source = remoteSource(host, options, comparison);
   disk.makeDirectory(directory);
-  const tempFiles = tempFilesOf(directory, source.id);
+  const tempFiles = tempFilesOf(options, source.id);
   const cleanUp = (): void => tempFiles.forEach((path) => void tryRemove(disk, path, host.log, { recursive: true }));
   // A member that writes its backups here must be able to read and prune a backup that root adds.
   const earlier = process.geteuid?.() === 0 ? listBackups(disk, directory).at(-1) : undefined;

@@ -42,7 +42,7 @@ export const verifyCommand: Command = {
       type: "string",
       initial: "",
       usage:
-        "directory for the test restore; default: the directory of a local file, otherwise the temporary directory",
+        "directory for the test restore; default: the directory of an unencrypted local file, otherwise the temporary directory",
     },
     {
       name: "newest",
@@ -88,13 +88,16 @@ async function verify(invocation: Invocation): Promise<void> {
   );
 }
 
-async function verifyFile(path: string, shown: string, { flags, terminal }: Invocation): Promise<void> {
+async function verifyFile(path: string, shown: string, invocation: Invocation, scratchDir?: string): Promise<void> {
+  const { flags, terminal } = invocation;
   const log = new ConsoleLogger(terminal.error, "backup/verify-command.ts");
   const disk = new NodeDisk(log);
   const isEncrypted = describingFailure("open", path, () => formatOfPath(disk, path)) === "age";
   const identityFile = flags.text("identity-file");
   if (isEncrypted && identityFile === "") throw badArguments(`${shown} is encrypted: give --identity-file`);
-  const scratch = join(flags.text("scratch-dir") || dirname(path), `.verifying-${process.pid}`);
+  if (isEncrypted && scratchDir === undefined)
+    return withScratch(flags.text("scratch-dir"), (directory) => verifyFile(path, shown, invocation, directory));
+  const scratch = join(scratchDir ?? (flags.text("scratch-dir") || dirname(path)), `.verifying-${process.pid}`);
   const plain = isEncrypted ? `${scratch}.part` : path;
   const cleanUp = (): void => {
     if (isEncrypted) tryRemove(disk, plain, log);

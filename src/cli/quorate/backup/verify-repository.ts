@@ -26,7 +26,7 @@ import { ConsoleLogger } from "../../shared/console-logger.ts";
 import { CommandFailure, ExitCode } from "../../shared/failure.ts";
 import { pointJson } from "./list-command.ts";
 import { withRepository } from "./repository-flags.ts";
-import { withScratch } from "./scratch.ts";
+import { requireOutside, withScratch } from "./scratch.ts";
 
 const attemptsMax = 3;
 
@@ -45,6 +45,7 @@ export async function verifyRepository(url: string, { flags, terminal }: Invocat
     if (!isJson) terminal.output.write(`${line}\n`);
     terminal.flush();
   };
+  if (flags.text("identity-file") !== "") requireOutside(url, flags.text("scratch-dir"), "scratch-dir");
   const { timelines, snapshots, problems, disputed } = await withRepository(url, flags, platform, (repository) =>
     withScratch(flags.text("scratch-dir"), (scratch) =>
       verifyAll(platform, repository, { path: join(scratch, "db"), isNewestOnly: flags.bool("newest"), print }),
