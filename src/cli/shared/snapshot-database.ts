@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { runToCompletion } from "../../base/steps.ts";
 import { type TemporaryFiles, unlinkedFiles } from "../../offline/inspect/temporary-files.ts";
-import { formatOfFile, type GivenFile } from "../../offline/unpack/file-format.ts";
+import { formatOfFile, formatOfPath, type GivenFile } from "../../offline/unpack/file-format.ts";
 import { type Disk, DiskError, type DiskFile } from "../../platform/disk.ts";
 import { BoltDb } from "../../storage/bbolt/db.ts";
 
@@ -38,9 +38,10 @@ async function unpack(disk: Disk, source: DiskFile, given: GivenFile, file: Disk
   await unpackSnapshot(source, given, { file, directory, freeBytes, spaceAdvice: "set TMPDIR to a larger disk" });
 }
 
-/** In the temporary directory or, in a container where that is not writable, next to the snapshot. */
+/** In the temporary directory or, in a container where that is not writable, next to the snapshot unless that is encrypted. */
 export function temporaryFilesFor(disk: Disk, snapshotPath: string): TemporaryFiles {
-  return temporaryFilesIn(disk, [tmpdir(), dirname(snapshotPath)]);
+  const isEncrypted = formatOfPath(disk, snapshotPath) === "age";
+  return temporaryFilesIn(disk, isEncrypted ? [tmpdir()] : [tmpdir(), dirname(snapshotPath)]);
 }
 
 /** In the first of the directories that is writable. */

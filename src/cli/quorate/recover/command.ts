@@ -19,6 +19,7 @@ import type { FlagSet } from "../../shared/flags.ts";
 import { quiet } from "../../../platform/quiet-logger.ts";
 import { readLines } from "../backup/recipients.ts";
 import { openRepository, s3Flags, timelineFlag } from "../backup/repository-flags.ts";
+import { requireOutside } from "../backup/scratch.ts";
 import { fetchRepository, isRepository } from "../../../tools/recovery/fetch-repository.ts";
 import { copyOwner, copyPermissions } from "../../../tools/recovery/file-owner.ts";
 import { type Adopt, resumeRecovery } from "../../../tools/recovery/create-members.ts";
@@ -154,6 +155,8 @@ async function recoverFrom(platform: Platform, flags: FlagSet, terminal: Termina
   );
   const to = flags.text("to") && resolve(flags.text("to"));
   const localDisk = from.find((name) => disk.exists(join(name, "member")));
+  if (to === "" && localDisk === undefined && flags.text("identity-file") !== "")
+    for (const name of from) requireOutside(name, ".", "to");
   const workspace = new Workspace(platform, to || join(localDisk ?? ".", outputDirName));
   if (flags.bool("describe"))
     return withCleanup(

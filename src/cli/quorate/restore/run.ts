@@ -16,6 +16,7 @@ import { ConsoleLogger } from "../../shared/console-logger.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
 import type { FlagSet } from "../../shared/flags.ts";
 import { withRepository } from "../backup/repository-flags.ts";
+import { requireOutside } from "../backup/scratch.ts";
 import { bumpOf, chooseBump } from "./bump.ts";
 import { planText, progressPrinter, reportJson, resultText } from "./report.ts";
 
@@ -42,6 +43,8 @@ async function restore(platform: Platform, { flags, terminal }: Invocation): Pro
   const givenBump = bumpOf(flags);
   const member = await memberOf(flags, platform);
   const isDryRun = flags.bool("dry-run");
+  if (!isDryRun && flags.text("identity-file") !== "" && flags.text("data-dir") === "")
+    requireOutside(flags.text("from"), ".", "data-dir");
   if (!isDryRun) checkRestorePaths(platform.disk, member);
   await withRepository(flags.text("from"), flags, platform, async (repository) => {
     const plan = await planRestore({ ...repository, clusterId }, target);
