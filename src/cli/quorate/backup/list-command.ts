@@ -10,6 +10,7 @@ import {
   summarizeTimelines,
   type TimelineSummary,
 } from "../../../backup/repository/timeline-summary.ts";
+import { encryptionOf, isEncryptedName, type TimelineEncryption } from "../../../backup/repository/encryption.ts";
 import type { Note } from "../../../backup/repository/keys.ts";
 import { readVerification, type Verification } from "../../../backup/repository/verification.ts";
 import { sampleWindows, scanWindows, type Windows } from "../../../backup/repository/windows.ts";
@@ -54,6 +55,7 @@ export const listCommand: Command = {
 
 interface ListedTimeline extends TimelineSummary, Windows {
   readonly verification: Verification;
+  readonly encryption: TimelineEncryption;
   /** The newest timeline that replaced this one. */
   readonly supersededBy: string | undefined;
 }
@@ -92,6 +94,7 @@ async function readTimelines(store: ObjectStore, isScan: boolean): Promise<Liste
     listed.push({
       ...summary,
       ...(await (isScan ? scanWindows : sampleWindows)(store, summary)),
+      encryption: await encryptionOf(store, summary, isScan),
       verification: await readVerification(store, id),
       supersededBy: later.findLast((timeline) => relate(timeline, summary, summaries) === "superseded")?.id,
     });
@@ -118,10 +121,10 @@ function comparisonText(facts: BackupMetadata | undefined): string {
 
 /** Programs read these fields. */
 function rowOf({ name, facts }: Backup): string[] {
-  if (facts === undefined) return [name, "", "", String(name.endsWith(".age")), "never"];
-  const { revision, size, recipients, verifiedAt, disputed } = facts;
+  if (facts === undefined) return [name, "", "", String(isEncryptedName(name)), "never"];
+  const { revision, size, verifiedAt, disputed } = facts;
   const verified = disputed === true ? `${verifiedAt} (DISPUTED)` : verifiedAt;
-  return [name, String(revision), humanSize(size), String(recipients.length > 0 || name.endsWith(".age")), verified];
+  return [name, String(revision), humanSize(size), String(isEncryptedName(name)), verified];
 }
 
 function verifiedText({ attemptedMs, succeededMs }: Verification): string {
@@ -143,8 +146,10 @@ function windowRows({ timeline: { id, clusterId }, windows, verification, bases:
 /** @param label - of the last replay. Programs read `verified`. */
 function timelineText(listed: ListedTimeline, label: string): string {
   const { timeline, windows, isComplete, verification, supersededBy } = listed;
+  const encrypted = { none: "", mixed: ", partly in plain text", bases: ", encrypted bases", all: ", encrypted" }[
+    listed.encryption
+  ];
   const ranges = windows.map(({ from, to, bases }) => {
-    const encrypted = bases.some(({ isEncrypted }) => isEncrypted) ? ", encrypted" : "";
     return `  restorable from ${describePoint(from)} to ${describePoint(to)} (${bases.length} base(s)${encrypted})\n`;
   });
   const body = ranges.join("  gap: changes are missing\n") || "  not restorable: it has no base\n";
