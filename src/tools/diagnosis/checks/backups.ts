@@ -5,6 +5,7 @@ import { connected } from "../shell.ts";
 import { shellQuote } from "../../../base/shell-quote.ts";
 import { counted, duration, listNames, utcTime } from "../text.ts";
 import type { Step } from "../types.ts";
+import { checkUnencrypted } from "./unencrypted-backups.ts";
 import { backupSteps, change, type Draft, inspect, statusStep, thisMachine } from "./remedies.ts";
 
 export const defaultBackupAgeMs = 86_400_000;
@@ -82,6 +83,7 @@ export function checkBackups(observation: Observation, options: BackupOptions): 
     return [{ ...stale, severity: "info", summary: "No backup is known", members: [], evidence: [], advice, steps }];
   }
   return [
+    ...checkUnencrypted(observation),
     ...checkContinuous(continuous, observation, maxBackupAgeMs),
     ...scheduled.flatMap((member) => checkScheduled(member, observation, maxBackupAgeMs)),
     ...(backupDirectory === undefined ? [] : checkDirectory(backupDirectory, observation, maxBackupAgeMs)),
