@@ -197,6 +197,15 @@ test.skipIf(!hasSystemd).each(["etcd.service", "quorate-backup.service"])(
   },
 );
 
+test.each(["", "--listen=0.0.0.0:2384"])("the follower's unit encrypts and expires with FOLLOW_FLAGS=%s", (flags) => {
+  const unit = file("deploy/quorate-backup.service");
+  const defaults = unit.match(/(?<=^Environment=).*/gm)?.join(" ");
+  const script = `${defaults}; FOLLOW_FLAGS=${flags}; printf '%s\\n' ${/^ExecStart=(.*)/m.exec(unit)?.[1]}`;
+  expect(runSync("sh", ["-c", script]).stdout.split("\n")).toEqual(
+    expect.arrayContaining(["--recipients-file=/etc/quorate-backup/recipients.txt", "--retention=7d", flags]),
+  );
+});
+
 test("the image is built from what the build needs, and has the programs where the pod looks for them", () => {
   const dockerfile = file("deploy/Dockerfile");
   const ignore = file(".dockerignore").split("\n");

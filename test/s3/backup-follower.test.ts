@@ -97,7 +97,7 @@ async function installUnit(node: KubeadmNode, run: Run, user: number): Promise<S
     .split(" ")
     .flatMap((word) =>
       /^\$\w+$/.test(word)
-        ? env[word.slice(1)].split(" ")
+        ? env[word.slice(1)].split(" ").filter(Boolean)
         : word.replace(/\$\{(\w+)\}/, (_, name: string) => env[name]),
     );
   expect([values("User"), values("ProtectSystem"), values("CapabilityBoundingSet")]).toEqual([
