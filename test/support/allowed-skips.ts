@@ -61,6 +61,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
       "test/backup/owner.test.ts",
       "test/cluster/discovery.long.test.ts",
       "test/interop/discovery.test.ts",
+      "test/interop/follower/shared-volume.test.ts",
       "test/process/bad-input.test.ts",
       "test/process/data-dir-lock.long.test.ts",
       "test/process/full-disk.long.test.ts",

@@ -54,7 +54,7 @@ export class FollowedCluster {
   quorate = program("quorate");
   readonly #followers: FollowerProcess[] = [];
 
-  private constructor(cluster: TestCluster, etcd: string | undefined) {
+  constructor(cluster: TestCluster, etcd: string | undefined) {
     this.cluster = cluster;
     this.etcd = etcd;
     this.repository = join(cluster.folder, "repository");
