@@ -6,6 +6,8 @@ import type { WorkDirectory } from "./work-directory.ts";
 
 /** The two files differ this much for other reasons: they were committed in other batches. */
 const tolerance = { factor: 1.25, bytes: 8 << 20 };
+/** A higher ratio means that the member has shrunk again. */
+const denseRatioMax = 1.5;
 const retryMs = 60_000;
 
 interface ShrinkerParts {
@@ -16,8 +18,8 @@ interface ShrinkerParts {
 
 export class ReplicaShrinker {
   readonly #parts: ShrinkerParts;
-  /** The replica's size relative to the member's after the last defragmentation, so that a useless one is not repeated. */
-  #denseRatio = 1;
+  /** The replica's size relative to the member's after a defragmentation, so that a useless one is not repeated. The next poll measures it. */
+  #denseRatio: number | undefined = 1;
   /** Monotonic. Infinite while one runs. */
   #notBeforeMs = 0;
 
@@ -29,6 +31,7 @@ export class ReplicaShrinker {
   follow(memberBytes: number): void {
     const { platform, replica } = this.#parts;
     if (replica.isCompacting || platform.clock.monotonic() < this.#notBeforeMs) return;
+    this.#denseRatio ??= Math.min(denseRatioMax, Math.max(1, replica.size / memberBytes));
     if (replica.size <= memberBytes * this.#denseRatio * tolerance.factor + tolerance.bytes) return;
     this.#notBeforeMs = Infinity;
     void this.#defragment(memberBytes);
@@ -41,8 +44,7 @@ export class ReplicaShrinker {
     try {
       await work.requireSpace(memberBytes);
       await replica.defragment();
-      // Writes during the copy count too, so the ratio is limited.
-      this.#denseRatio = Math.min(2, Math.max(1, replica.size / memberBytes));
+      this.#denseRatio = undefined;
       this.#notBeforeMs = replica.size < before ? 0 : platform.clock.monotonic() + retryMs;
       log.info("defragmented the replica", { "size-before": before, size: replica.size });
     } catch (error) {
