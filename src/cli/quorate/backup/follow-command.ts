@@ -12,7 +12,8 @@ export const followCommand: Command = {
     "Runs on the machine of an etcd 3.5, 3.6 or 3.7 member until it is stopped, and writes the repository of a continuous backup. " +
     "--endpoints must name that member; with authentication, the user needs the root role. The member's files are only read. " +
     "One follower may run for each member, all with the same --dir. The work directory holds an unencrypted replica of the " +
-    "database, and needs three times its size. Keep it across restarts: writes that no replica has checked become a gap in the backup. " +
+    "database, and needs three times its size. On the member's volume, that size plus 128 MiB must stay free too. " +
+    "Keep it across restarts: writes that no replica has checked become a gap in the backup. " +
     "See docs/operations/backup-follower.md.",
   example:
     "quorate backup follow --data-dir /var/lib/etcd --endpoints https://127.0.0.1:2379 --dir s3://bucket/prefix --retention 30d",
