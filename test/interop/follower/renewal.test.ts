@@ -17,15 +17,15 @@ type Install = (from: string, to: string) => void;
 
 const installs = {
   overwrite: copyFileSync,
-  rename(from, to) {
+  rename: (from, to) => {
     copyFileSync(from, `${to}.new`);
     renameSync(`${to}.new`, to);
   },
-  "keep a backup"(from, to) {
+  "keep a backup": (from, to) => {
     renameSync(to, `${to}.old`);
     copyFileSync(from, to);
   },
-  link(from, to) {
+  link: (from, to) => {
     copyFileSync(from, `${from}.linked`);
     symlinkSync(`${from}.linked`, `${to}.new`);
     renameSync(`${to}.new`, to);

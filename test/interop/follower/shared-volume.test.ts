@@ -35,7 +35,7 @@ async function startOnVolume(volumeMebibytes: number, quotaMebibytes: number): P
 /** Leaves that much free. @returns a function that frees the space again. */
 function fillVolume({ cluster }: FollowedCluster, freeMebibytes: number): () => void {
   const [path, { bavail, bsize }] = [join(cluster.folder, "ballast"), statfsSync(cluster.folder)];
-  execFileSync("fallocate", ["-l", `${Math.floor(bavail * bsize - freeMebibytes * mebibyte)}`, path]);
+  writeFileSync(path, Buffer.alloc(Math.floor(bavail * bsize - freeMebibytes * mebibyte)));
   return () => rmSync(path);
 }
 
