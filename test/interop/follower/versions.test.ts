@@ -52,15 +52,18 @@ test.skipIf(isMissing).each(sampleOf(paths).map((path) => [path]))("a followed m
 });
 
 test.skipIf(isMissing)("a quorate member backs itself up across a downgrade", async () => {
-  const site = new FollowedCluster(await TestCluster.plan(1), requireUpstreamEtcd("3.5").etcd);
+  const site = new FollowedCluster(await TestCluster.plan(1), requireUpstreamEtcd("3.6").etcd);
   const [member] = site.cluster.members;
-  await site.cluster.start(member, undefined, [`--quorate-backup-url=${site.repository}`]);
-  await reaches(member, "3.6");
+  await site.cluster.start(member, undefined, [
+    "--quorate-etcd-version=3.7",
+    `--quorate-backup-url=${site.repository}`,
+  ]);
+  await reaches(member, "3.7");
   const bases = (): number => member.lines.filter((line) => line.includes("uploaded a base backup")).length;
   await eventually("there is a base", () => bases() > 0);
   // The first base may be older than the storage version.
   expect(await site.run("backup", "base", `--endpoints=${member.endpoint}`)).toMatchObject({ code: 0 });
-  await enableDowngrade(member, "3.5");
+  await enableDowngrade(member, "3.6");
   const revision = await member.withClient((client) => put(client, "key", "value"));
   await member.stop();
   expect(await site.restore()).toMatchObject({ revision });
