@@ -615,6 +615,20 @@ groups:
           summary: The last verification of the continuous backup of {{ $labels.job }} failed.
           runbook_url: docs/operations/troubleshooting.md#quoratebackupverificationfailed
 
+      # An idle cluster takes no base, and needs no further verification.
+      - alert: QuorateBackupUnverified
+        expr: |
+          max by (cluster, namespace, job) (quorate_backup_base_last_success_timestamp_seconds)
+          - max by (cluster, namespace, job) (
+            quorate_backup_verification_last_success_timestamp_seconds > 0 or quorate_backup_window_start_timestamp_seconds > 0
+          ) > 36 * 3600
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: The continuous backup of {{ $labels.job }} has not been verified for more than 36 hours.
+          runbook_url: docs/operations/troubleshooting.md#quoratebackupunverified
+
       - alert: QuorateBackupVerificationPostponed
         expr: |
           max by (cluster, namespace, job) (quorate_backup_verification_postponed) > 0

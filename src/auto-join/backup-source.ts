@@ -1,4 +1,5 @@
 /** The member's backup repositories, as the reason not to bootstrap an empty cluster and as the source of a restore. */
+import { type Refusal, refusalIn } from "../backup/judgement/refusal.ts";
 import { describePoint } from "../backup/repository/repository.ts";
 import { summarizeTimelines, type TimelineSummary } from "../backup/repository/timeline-summary.ts";
 import { type ObjectStore, StoreError } from "../backup/store/object-store.ts";
@@ -30,6 +31,8 @@ interface Selection {
 export interface BackupSourceOptions {
   /** Each opens a repository, which the caller closes. The continuous one comes first. */
   readonly repositories: readonly (() => Promise<ObjectStore>)[];
+  /** A repository's directory that does not exist. */
+  readonly missingDirectory: () => Promise<string | undefined>;
   /** Opens `--quorate-auto-join-restore-url`, which is then the only repository that is restored. */
   readonly source: (() => Promise<ObjectStore>) | undefined;
   /** `--quorate-auto-join-timeline`. */
@@ -74,9 +77,16 @@ export class BackupSource {
     );
   }
 
-  /** Call if a restore was requested and no repository holds data. @throws {JoinBlockedError} if a timeline was named. */
-  noteNothingToRestore(): void {
-    const { timeline } = this.#options;
+  /** Call if a restore was requested and no repository holds data. @throws {JoinBlockedError} if one should. */
+  async noteNothingToRestore(): Promise<void> {
+    const { timeline, missingDirectory } = this.#options;
+    const missing = await missingDirectory();
+    if (missing !== undefined) {
+      throw new JoinBlockedError(
+        `all members are empty, and the backup directory ${missing} does not exist`,
+        "mount its volume, which may hold the only copy of the data; for a new cluster, create the directory",
+      );
+    }
     if (timeline === undefined) return this.#warn("no repository holds a backup, so nothing is restored");
     throw new JoinBlockedError(
       `--quorate-auto-join-timeline selects ${timeline}, but no repository holds a backup`,
@@ -96,7 +106,7 @@ export class BackupSource {
         if (error instanceof JoinBlockedError || error instanceof StoreError) throw error;
         throw new JoinBlockedError(
           `cannot select the latest state: ${messageOf(error)}`,
-          await this.#advise(urls[0], choice),
+          `${await this.#advise(urls[0], choice)}${choicesOf(refusalIn(error))}`,
         );
       });
     });
@@ -209,6 +219,14 @@ export class BackupSource {
     }
     throw new JoinBlockedError(`the cluster is restored from ${url}, which is not a backup repository of this member`);
   }
+}
+
+function choicesOf(refusal: Refusal | undefined): string {
+  const texts = (refusal?.judgement === undefined ? [] : refusal.choices).map(({ description, flags }) => {
+    const words = Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
+    return `${words.join(" ")} restores ${description}`;
+  });
+  return texts.map((text) => `; ${text}`).join("");
 }
 
 async function urlsWithData(repositories: BackupSourceOptions["repositories"]): Promise<string[]> {

@@ -8,7 +8,7 @@ import type { Timer } from "../platform/clock.ts";
 import type { Logger } from "../platform/logger.ts";
 import type { Member } from "../server/contract/member.ts";
 import { tryRemoveAsync } from "../platform/try-remove.ts";
-import { describeDispute, listBackups } from "./catalog.ts";
+import { listBackups } from "./catalog.ts";
 import { readUserText } from "../platform/node/user-file.ts";
 import { formatDuration } from "../base/duration.ts";
 import { type BackupSettings, resolveRecipients } from "./backup-settings.ts";
@@ -62,6 +62,10 @@ export class BackupScheduler implements ScheduledBackupCounters {
 
   get lastSuccessAt(): number {
     return this.#last.current?.takenAt.ms ?? 0;
+  }
+
+  get judged(): ScheduledBackupCounters["judged"] {
+    return this.#last.judged;
   }
 
   get lastSize(): number {
@@ -222,7 +226,7 @@ export class BackupScheduler implements ScheduledBackupCounters {
     try {
       const isUnconfirmed = !(await this.#confirm());
       this.#stopping.signal.throwIfAborted();
-      const { name, facts, removed, isDisputed } = await this.#save({
+      const { name, facts, removed, judgement } = await this.#save({
         isUnconfirmed,
         member: this.#member,
         tool: this.#tool,
@@ -236,6 +240,8 @@ export class BackupScheduler implements ScheduledBackupCounters {
         onVerified: () => (this.#drilledAt = new PastTime(clock)),
       });
       this.isUnencryptedRefused = false;
+      await this.#checking;
+      await this.#last.set(name, facts, judgement, this.#stopping.signal);
       if (isUnconfirmed) {
         this.failures++;
         const summary = `The scheduled backup ${name} may be stale: no quorum confirmed it`;
@@ -243,14 +249,15 @@ export class BackupScheduler implements ScheduledBackupCounters {
         this.#log.error("saved a backup that may be stale; no quorum confirmed it", { name, directory, removed });
         return;
       }
-      if (isDisputed) {
+      if (judgement.verdict === "bad") {
+        const { cause, reason } = judgement;
         this.failures++;
-        this.#member.events.record({ kind: "backup", level: "problem", summary: describeDispute(name) });
-        this.#log.error("saved a disputed backup, which may hold corrupt data", { name, directory, removed });
+        this.#member.events.record({ kind: "backup", level: "problem", summary: reason });
+        const message =
+          cause === "disputed" ? "saved a disputed backup, which may hold corrupt data" : "saved a bad backup";
+        this.#log.error(message, { name, directory, removed, reason });
         return;
       }
-      await this.#checking;
-      await this.#last.set(name, facts, this.#stopping.signal);
       this.successes++;
       this.lastDurationMs = clock.monotonic() - startedMs;
       const summary = `Saved the scheduled backup ${name} at revision ${facts.revision}`;

@@ -18,6 +18,8 @@ export interface VerifyOutput {
   readonly hashRevision: number;
   /** -1 when nothing was ever compacted. */
   readonly compactRevision: number;
+  /** How long the restore took; undefined if the copy was only hashed. */
+  readonly restoreMs?: number;
   /** Whether the hash matches the backup's `.json` metadata file; undefined without that file. */
   readonly asNoted?: boolean;
 }

@@ -3,6 +3,8 @@
  *
  *     etcd-<cluster id>-<time>-r<revision>.db[.age]          the snapshot, encrypted or not
  *     etcd-<cluster id>-<time>-r<revision>.db[.age].json     {@link BackupMetadata}
+ *     .etcd-<cluster id>-<time>-r<revision>.rows             its row checks; see judgement/row-checks.ts
+ *     .etcd-<cluster id>-<time>-r<revision>.damaged          a verification found it corrupt
  *
  * An operator may compress or encrypt a backup later, which changes its extensions. Such a converted backup keeps the
  * record of its original, and is listed and restored. Only files with the names above are counted by retention and monitoring,
@@ -46,6 +48,16 @@ export interface BackupMetadata {
   readonly disputedSince?: number;
   /** The names of the backups that are exempt from the retention; see revision-drop.ts. */
   readonly retained?: readonly string[];
+  /** Another voter had the same hash. */
+  readonly witnessed?: true;
+  /** A backup follower's replica had the same hash. */
+  readonly replayed?: true;
+  /** The SHA-256 of its row checks. */
+  readonly rowChecks?: string;
+  /** An earlier snapshot that it contradicts: at `revision`, or else as another history. See snapshot-difference.ts. */
+  readonly differsFrom?: { readonly name: string; readonly revision?: number };
+  /** How long its test restore took. */
+  readonly restoreMs?: number;
   /** Of the last entry of a base in a timeline; see repository/segment.ts. */
   readonly fingerprint?: string;
 }
@@ -66,8 +78,14 @@ export function retainedBy({ facts }: Pick<Backup, "facts">): readonly string[] 
   return Array.isArray(names) ? names.filter((name) => typeof name === "string") : [];
 }
 
-export function describeDispute(name: string): string {
-  return `${name} is disputed and may hold corrupt data: the members' hashes differed, and no majority confirmed it`;
+/**
+ * The name is hidden, because scripts take the first or the newest name in a directory of backups.
+ *
+ * @param key - of a snapshot, also a converted one, or of a base.
+ */
+export function checksKey(key: string, kind: "rows" | "damaged"): string {
+  const name = basename(key);
+  return `${key.slice(0, -name.length)}.${splitName(name).stem || name.replace(/\.db(\.age)?$/, "")}.${kind}`;
 }
 
 const namePattern = /^(etcd-([0-9a-f]{1,16})-(\d{8}T\d{6}Z)-r(\d+))(\.[^/]+)$/;

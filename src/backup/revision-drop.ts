@@ -25,21 +25,22 @@ export interface DropJob extends RetentionJob {
   readonly namesAtStart?: ReadonlySet<string> | undefined;
 }
 
-/** The backups from before each drop, with the latest drop last. Beyond the limit, the earlier ones with the lowest revisions expire. */
-export async function selectRetained(store: ObjectStore, earlier: EarlierBackups, job: DropJob): Promise<string[]> {
-  const inherited = earlier.recent
-    .flatMap(retainedBy)
-    // The operator may have encrypted or deleted it.
-    .flatMap((name) => [name, `${name}.age`].find((each) => earlier.names.includes(each)) ?? []);
-  const found = await lastBeforeDrop(store, earlier, inherited, job);
-  const latest = found === undefined || inherited.includes(found) ? inherited.at(-1) : found;
+/** The retained backups that still exist, with the latest drop last. */
+export function inheritedBy({ names, recent }: EarlierBackups): string[] {
+  // The operator may have encrypted or deleted it.
+  return recent.flatMap(retainedBy).flatMap((name) => [name, `${name}.age`].find((each) => names.includes(each)) ?? []);
+}
+
+/** Adds `found`, the last backup before a drop or a difference. Beyond the limit, the earlier ones with the lowest revisions expire. */
+export function selectRetained(inherited: readonly string[], found: string | undefined): string[] {
+  const latest = found ?? inherited.at(-1);
   if (latest === undefined) return [];
   const others = [...new Set(inherited)].filter((name) => name !== latest);
   return [...others.sort((a, b) => revisionOf(a) - revisionOf(b)).slice(1 - retainedMax), latest];
 }
 
-/** Prefers an intact, undisputed backup. */
-async function lastBeforeDrop(
+/** Undefined if the revision has not dropped. Prefers an intact, undisputed backup. */
+export async function lastBeforeDrop(
   store: ObjectStore,
   { names, recent }: EarlierBackups,
   inherited: readonly string[],

@@ -3,7 +3,7 @@
  *
  *     1. The source writes a snapshot to `*.part`, and hashes both that copy and the member. If the backup is to be
  *        encrypted, that happens outside the destination.
- *     2. The hashes are compared with each other and with the peers.
+ *     2. The hashes are compared with each other and with the peers, and the rows with those of the previous backup.
  *     3. The file is encrypted, and published with its record. The retention is applied.
  */
 import { join } from "node:path";
@@ -14,6 +14,7 @@ import type { CopyCoverage } from "../server/contract/member.ts";
 import type { VerifyOutput } from "./backup-tool.ts";
 import { type BackupMetadata, backupName, isDisputed, removeStaleTempFiles } from "./catalog.ts";
 import type { FileDigest } from "./encrypt.ts";
+import { writeRowChecks } from "./judgement/row-checks.ts";
 import { removePlainLeftovers } from "./plain-leftovers.ts";
 import { type Published, type PublishJob, publishInBucket, publishInDirectory } from "./publish-snapshot.ts";
 import { requirePlainRepository } from "./repository/encryption.ts";
@@ -29,6 +30,8 @@ export interface SnapshotCopy {
 }
 
 export interface PeerVerdict extends CopyCoverage {
+  /** Another voter has the data of the copy. */
+  readonly isWitnessed?: boolean;
   /** A peer has another hash, and no hash has a majority. */
   readonly isDisputed: boolean;
   /** The comparison had no result, so an earlier dispute continues. */
@@ -46,6 +49,8 @@ export interface SnapshotSource<Copy extends SnapshotCopy> {
   /** Replaces and fsyncs `part`. @param scratch - an empty directory. */
   take(part: string, scratch: string): Promise<Copy>;
   onMismatch?(): Promise<unknown>;
+  /** {@link SnapshotCopy.original} comes from a replay of the Raft log, and not from the member's database. */
+  readonly isReplay?: boolean;
   /**
    * {@link take} verifies the member's checksum of the copy, and {@link compareWithPeers} detects a corrupt member even
    * after a compaction. The last attempt then succeeds without the member's hash.
@@ -136,6 +141,8 @@ export async function saveSnapshot<Copy extends SnapshotCopy>(
     const isInconclusive = verdict.isDisputed || verdict.isInconclusive || job.isUnconfirmed === true;
     job.onVerified?.();
     const { clusterId, ...member } = await source.describe();
+    const rowChecks = { disk, path: join(scratch, "rows") };
+    const rowsDigest = await writeRowChecks(host, { source: part, target: rowChecks.path }, job.signal);
     // Another writer may have begun to encrypt meanwhile.
     await requireEncryptionKept(host, job);
     const digest = await (isEncrypted ? source.encrypt({ source: part, target: encrypted }) : taken.digest());
@@ -152,13 +159,17 @@ export async function saveSnapshot<Copy extends SnapshotCopy>(
       recipients,
       verifiedAt,
       ...member,
+      rowChecks: rowsDigest,
+      ...(wasCompared && source.isReplay === true && { replayed: true }),
+      ...(taken.copy.restoreMs !== undefined && { restoreMs: taken.copy.restoreMs }),
+      ...(verdict.isWitnessed === true && !verdict.isDisputed && { witnessed: true }),
       ...(job.isUnconfirmed === true && { unconfirmed: true }),
       ...(!verdict.isCompared && { uncompared: true, ...(comparedRevision !== undefined && { comparedRevision }) }),
       ...((verdict.isDisputed || (isInconclusive && job.followsDispute === true)) && { disputed: true }),
     };
     const published = await publish(
       host,
-      { ...job, isInconclusive, namesAtStart, ...(verdict.reliesOnAlarm !== true && { comparedRevision }) },
+      { ...job, isInconclusive, namesAtStart, rowChecks, ...(verdict.reliesOnAlarm !== true && { comparedRevision }) },
       isEncrypted ? encrypted : part,
       facts,
     );
@@ -217,7 +228,7 @@ async function takeVerified<Copy extends SnapshotCopy>(
 
 async function publish(
   host: DirectoryHost,
-  job: SnapshotJob & Pick<PublishJob, "isInconclusive" | "comparedRevision" | "namesAtStart">,
+  job: SnapshotJob & Pick<PublishJob, "isInconclusive" | "comparedRevision" | "namesAtStart" | "rowChecks">,
   path: string,
   facts: BackupMetadata,
 ): Promise<Omit<SavedBackup, "wasCompared" | "isDisputed">> {

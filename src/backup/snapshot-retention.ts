@@ -11,6 +11,7 @@ import {
   type Backup,
   type BackupMetadata,
   backupsAmong,
+  checksKey,
   isConverted,
   isDisputed,
   isOriginalName,
@@ -19,7 +20,7 @@ import {
   retainedBy,
   type Retention,
 } from "./catalog.ts";
-import { listSnapshots } from "./repository/snapshots.ts";
+import { listChecks, listSnapshots } from "./repository/snapshots.ts";
 import { MissingObjectError, type ObjectInfo, type ObjectStore } from "./store/object-store.ts";
 import { keptUntilCompared } from "./uncompared-backups.ts";
 
@@ -30,7 +31,7 @@ export interface RetentionJob {
   readonly retention: Retention;
   /** When backups are due, if they are scheduled. */
   readonly schedule?: { next(afterMs: number): number | undefined } | undefined;
-  /** No backup stays merely because later ones were not compared. */
+  /** Of the backups that stay because later ones were not compared, only the newest compared one does. */
   readonly isShortOfSpace?: boolean;
   readonly log: Logger;
   readonly signal?: AbortSignal | undefined;
@@ -114,7 +115,19 @@ export async function removeExpired(store: ObjectStore, job: RetentionJob): Prom
       log.error("failed to remove a file that is not needed; remove it by hand", { path, error: asError(error) });
     }
   }
+  await removeUnusedChecks(store, job).catch((error: unknown) => rethrowFatal(error, signal));
   return removed;
+}
+
+/** Also those of backups that the operator or an earlier release has deleted. A concurrent backup stores its checks first. */
+async function removeUnusedChecks(store: ObjectStore, { name, facts, signal }: RetentionJob): Promise<void> {
+  const checks = await listChecks(store, signal);
+  const stemOf = (key: string): string => checksKey(key, "rows");
+  const used = new Set((await store.children("", signal)).map(stemOf));
+  const isUnused = (key: string): boolean =>
+    parseBackupName(key)?.clusterId === facts.clusterId && !used.has(stemOf(key)) && stemOf(key) < stemOf(name);
+  const unused = checks.filter((key) => isUnused(key.slice(1)));
+  if (unused.length > 0) await store.removeAll(unused, signal);
 }
 
 /** Retention leaves converted copies, and they use the records of their originals. */
@@ -160,7 +173,7 @@ async function selectExpired(
   // A backup from before a revision drop stays anyway, and holds another history.
   const retained = retainedBy(job);
   const series = backups.filter(({ name }) => !retained.includes(name));
-  const exempt = job.isShortOfSpace === true ? retained : [...retained, ...keptUntilCompared(series)];
+  const exempt = [...retained, ...keptUntilCompared(series, job.isShortOfSpace)];
   return [...backups.filter(isEarlier), ...before.filter(isSuperseded), ...expired].filter(
     ({ name }) => !exempt.includes(name),
   );

@@ -179,7 +179,9 @@ async function encryptWithoutChild(
 /** Detects corruption in pages that the member has not cached. The backup is kept unless a majority has a different hash. */
 async function compareWithPeers(member: Member, hash: KeyValueHash, responses: PeerResponses): Promise<PeerVerdict> {
   const { integrity } = member;
-  const { outcome, ...coverage } = { ...(await integrity.compare(hash, responses)), reliesOnAlarm: true };
+  const { outcome, ...compared } = await integrity.compare(hash, responses);
+  const isWitnessed = compared.isCompared && member.membership.voters().length > 1;
+  const coverage = { ...compared, isWitnessed, reliesOnAlarm: true };
   // The peer that differs may be unreachable now.
   if (outcome === "undisputed" || outcome === "uncompared")
     return { ...coverage, isDisputed: isSuspected(member), isInconclusive: outcome === "uncompared" };

@@ -6,8 +6,10 @@ import { formatId } from "../../membership/member.ts";
 import { sleep } from "../../platform/sleep.ts";
 import { tryRemoveAsync } from "../../platform/try-remove.ts";
 import type { BackupProblem, TakenBase } from "../../server/contract/backup-counters.ts";
+import { checksKey } from "../catalog.ts";
 import { MemoryLimitError } from "../child-memory.ts";
-import { isBaseIntact, listBasesFolder } from "../repository/bases.ts";
+import { judge } from "../judgement/judge.ts";
+import { isBaseIntact } from "../repository/bases.ts";
 import { type Base, baseKey, type Segment } from "../repository/keys.ts";
 import { rivalsOf } from "../repository/lineage.ts";
 import { overlapMsMax, prune } from "../repository/retention.ts";
@@ -16,6 +18,7 @@ import { summarizeReadable, type TimelineSummary } from "../repository/timeline-
 import { manifestOf } from "../repository/timeline.ts";
 import { unlessPermanent } from "../store/object-store.ts";
 import { putFile, putJson } from "../store/transfer.ts";
+import { compareWithPrevious, previousBase } from "./base-difference.ts";
 import { type BackupContext, reportProblem, tickMs } from "./context.ts";
 import { TimelineChecker } from "./timeline-checker.ts";
 import type { TimelineFinder } from "./timeline-finder.ts";
@@ -127,6 +130,7 @@ export class BaseKeeper {
     if (this.#isBaseWanted || typeof base === "string" || state.recordOf(base) === undefined) return true;
     if (state.bases.some(({ key, index }) => index >= base.index && state.damaged.has(key) && key > base.key))
       return true;
+    if (state.notes.some((note) => note.kind === "unconfirmed" && note.laterIndex > base.index)) return true;
     // If this member cannot read its own base either, another one would not help.
     if (this.isUnreadable && base.key !== this.#takenKey) return true;
     if (head.index <= base.index) return false;
@@ -206,7 +210,7 @@ export class BaseKeeper {
       await disk.removeAsync(directory, { recursive: true });
       const sinceBase = { ...this.#sinceBase };
       const retention = { count: 0, ageMs: 0 };
-      const followsDispute = (await this.#previousBase())?.isDisputed === true;
+      const followsDispute = previousBase(this.#state, () => true)?.base.isDisputed === true;
       const taken = await member.takeSnapshot({ directory, recipients, retention, followsDispute, signal });
       const { name, facts, index, isDisputed } = taken;
       const { revision, size } = facts;
@@ -220,8 +224,11 @@ export class BaseKeeper {
       const key = baseKey(timeline.id, { index, timeMs, revision, member: formatId(member.memberId), isEncrypted });
       const entry = (await this.#context.readLog(index, 1))?.[0];
       const position = { timeline: timeline.id, index, fingerprint: entry && fingerprintOf(entry) };
-      // The note comes first, because a base counts without its record.
+      const rowChecks = { disk, path: join(directory, checksKey(name, "rows")) };
+      // The notes come first, because a base counts without its record.
       if (isDisputed) await this.#state.addNote({ kind: "disputed", index, timeMs });
+      else await compareWithPrevious(this.#context, this.#state, { index, facts, rowChecks });
+      await putFile(store, checksKey(key, "rows"), rowChecks, signal);
       await putFile(store, key, { disk, path: join(directory, name), beforeRead: this.#yieldToChanges() }, signal);
       counters.uploadedBytes += size;
       await putJson(store, `${key}.json`, { ...facts, ...position, manifest: manifestOf(timeline) }, signal);
@@ -237,7 +244,9 @@ export class BaseKeeper {
       log.info("uploaded a base backup", { key, revision, size, hash: facts.hash });
       member.events?.record({ kind: "backup", level: "routine", summary: `Uploaded a base at revision ${revision}` });
       if (isDisputed) reportProblem(this.#context, "the base is disputed, and may hold corrupt data", { key });
-      return { url: `${store.url}/${key}`, timeline: timeline.id, revision, size, recipients, isDisputed };
+      const base = { key, size, index, revision, timeMs, isEncrypted, isDisputed, record: facts };
+      const isBad = judge({ timeline: this.#state.evidence, base, end: base }).verdict === "bad";
+      return { url: `${store.url}/${key}`, timeline: timeline.id, revision, size, recipients, isDisputed: isBad };
     } finally {
       await tryRemoveAsync(disk, directory, log, { recursive: true });
     }
@@ -256,13 +265,6 @@ export class BaseKeeper {
     };
   }
 
-  /** The newest base of this Raft log. */
-  async #previousBase(): Promise<Base | undefined> {
-    const { bases, timeline, signal } = this.#state;
-    if (bases.length > 0 || timeline.parent?.reason !== "gap") return bases.at(-1);
-    return (await listBasesFolder(this.#context.store, timeline.parent.timeline, signal)).bases.at(-1);
-  }
-
   /** Removes a base that the store corrupted, so that repeated attempts do not fill it. @throws {Error} always. */
   async #discard(key: string): Promise<never> {
     const { store } = this.#context;
@@ -270,7 +272,8 @@ export class BaseKeeper {
     this.#state.damaged.add(key);
     reportProblem(this.#context, "failed to verify the backup repository", { error });
     // The member may lack the permission to delete. A restore then skips the base.
-    for (const each of [`${key}.json`, key]) await store.remove(each, this.#state.signal).catch(() => undefined);
+    for (const each of [`${key}.json`, key, checksKey(key, "rows")])
+      await store.remove(each, this.#state.signal).catch(() => undefined);
     throw error;
   }
 

@@ -7,12 +7,14 @@ import { orTimeout } from "../../platform/or-timeout.ts";
 import { tryRemoveAsync } from "../../platform/try-remove.ts";
 import type { BackupProblem, ContinuousBackupCounters, TakenBase } from "../../server/contract/backup-counters.ts";
 import type { ContinuousSettings } from "../backup-settings.ts";
+import { openMismatches } from "../judgement/judge.ts";
 import { removePlainLeftovers } from "../plain-leftovers.ts";
 import type { Base } from "../repository/keys.ts";
 import type { Point } from "../repository/repository.ts";
 import { type BackupContext, createContext, tickMs, type UploadHost, waitsOf } from "./context.ts";
 import { LagTracker } from "./lag-tracker.ts";
 import { type BackupReport, uploaderIn } from "./peers.ts";
+import { RevisionCheck } from "./revision-check.ts";
 import { SegmentWriter } from "./segment-writer.ts";
 import type { SourceMember } from "./source.ts";
 import { TimelineFinder, type TimelineHead } from "./timeline-finder.ts";
@@ -51,19 +53,21 @@ export class ContinuousBackup implements ContinuousBackupCounters {
   constructor(settings: ContinuousSettings, member: SourceMember, host: UploadHost) {
     const context = createContext(settings, member, host, this.#stopping.signal);
     const lag = new LagTracker(member);
+    const revisions = new RevisionCheck(context, lag);
     this.#context = context;
     this.#member = member;
     this.#clock = member.platform.clock;
     this.#parts = {
       context,
       lag,
-      finder: new TimelineFinder(context),
+      finder: new TimelineFinder(context, revisions),
+      revisions,
       writer: new SegmentWriter(context, lag.journal),
       failures: new UploadFailures(context, lag),
       readRepository: () => this.#readRepository(),
       leave: (reason) => this.#leave(reason),
     };
-    this.#starter = new TimelineStarter(context, this.#parts.finder, this.#parts.writer);
+    this.#starter = new TimelineStarter(context, this.#parts.finder, this.#parts.writer, revisions);
   }
 
   get totals(): BackupContext["counters"] {
@@ -90,9 +94,18 @@ export class ContinuousBackup implements ContinuousBackupCounters {
     const problems: BackupProblem[] = typeof anchor === "string" ? [anchor] : [];
     if (this.#role?.isUploader === true && this.#role.bases.rivals.length > 0) problems.push("other-cluster");
     if (this.#role?.isUploader === true && this.#role.bases.isUnreadable) problems.push("unreadable");
-    if (this.#role?.state.notes.some(({ kind }) => kind === "mismatch") === true) problems.push("mismatch");
-    if (this.#role?.state.newest?.isDisputed === true) problems.push("disputed");
+    const { state, head } = this.#role ?? {};
+    const hasNote =
+      state !== undefined && [state, ...state.evidence.earlier].some((each) => openMismatches(each).length > 0);
+    const isReplayInDoubt = head !== undefined && state?.judge(head).latest?.cause === "mismatch";
+    if (hasNote || isReplayInDoubt || this.#parts.revisions.hasDiverged) problems.push("mismatch");
+    if (state?.newest?.isDisputed === true || this.#member.suspicion !== undefined) problems.push("disputed");
     return problems;
+  }
+
+  get judged(): ContinuousBackupCounters["judged"] {
+    const { latest, good } = this.#role?.state.judge(this.#role.head) ?? {};
+    return { verdict: this.#anchor === "damaged" ? "bad" : latest?.verdict, good };
   }
 
   get isUnencryptedRefused(): boolean {
@@ -144,13 +157,13 @@ export class ContinuousBackup implements ContinuousBackupCounters {
     return role.bases.takeNow(() => role.head);
   }
 
-  /** Records that a replay gives another state than the member had at some time after `revision`. @throws {Error} */
-  async recordMismatch(revision: number): Promise<void> {
+  /** Records that the replay or the bases after `revision` may hold a state that the cluster never had. @throws {Error} */
+  async recordMismatch(revision: number, doubts: readonly ("replay" | "bases")[]): Promise<void> {
     if (this.#role === undefined) return;
     const { state, head } = this.#role;
     const base = state.bases.findLast((each) => each.revision <= revision) ?? state.bases.at(0);
     if (base === undefined) return;
-    for (const kind of ["unconfirmed", "mismatch"] as const)
+    for (const kind of doubts.map((doubt) => (doubt === "replay" ? "unconfirmed" : "mismatch")))
       await state.addNote({ kind, index: base.index, laterIndex: head.index });
   }
 

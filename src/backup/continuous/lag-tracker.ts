@@ -2,6 +2,7 @@
 import { isRequest } from "../repository/segment.ts";
 import { AbsenceTimer } from "./absence-timer.ts";
 import { ApplyJournal } from "./apply-journal.ts";
+import type { Point } from "../repository/repository.ts";
 import type { SourceMember } from "./source.ts";
 
 /** An election takes less. */
@@ -13,6 +14,8 @@ export class LagTracker {
   readonly #absence: AbsenceTimer;
   #seenIndex = 0;
   #uploadedIndex = 0;
+  /** The mark of the last uploaded entry, if there was one. */
+  #uploaded: Point | undefined;
 
   constructor(member: SourceMember) {
     this.#member = member;
@@ -55,8 +58,15 @@ export class LagTracker {
 
   /** The entries up to `index` are in the repository. */
   advance(index: number): void {
+    const mark = this.markFrom(index);
+    if (mark?.index === index) this.#uploaded = mark;
     this.#uploadedIndex = index;
     this.journal.release(index);
+  }
+
+  /** The first known revision of this member at or after an entry. */
+  markFrom(index: number): Point | undefined {
+    return this.#uploaded?.index === index ? this.#uploaded : this.journal.atOrAfter(index);
   }
 
   /** The member has left its timeline. Without a mark, the lag would be 0 although nothing is backed up. */

@@ -47,6 +47,17 @@ interface Upload {
   readonly signal: AbortSignal;
 }
 
+/**
+ * Without a mark at the last request, the segment repeats the revision of its predecessor. Any other revision in a name is exact.
+ *
+ * @param mark - no request lies between the last of `entries` and a later mark.
+ */
+function revisionAfter(entries: readonly Entry[], mark: Point | undefined, { revision }: Predecessor): number {
+  return mark !== undefined && mark.index >= (entries.at(-1)?.index ?? 0)
+    ? Math.max(mark.revision, revision)
+    : revision;
+}
+
 export class SegmentWriter {
   readonly hashes: HashSampler;
   readonly #context: BackupContext;
@@ -70,9 +81,9 @@ export class SegmentWriter {
     await sampled;
     if (entries === undefined) return "gap";
     const end = entries.at(-1)?.index ?? head.index;
-    // The entries after the last request do not change the revision.
-    const revision = Math.max(journal.atOrBefore(end)?.revision ?? 0, head.revision);
+    const mark = journal.atOrBefore(end);
     entries.length = entries.findLastIndex(isRequest) + 1;
+    const revision = revisionAfter(entries, mark, head);
     if (entries.length === 0) {
       if (end === last) journal.release(last);
       return "none";
@@ -113,7 +124,7 @@ export class SegmentWriter {
       timeline,
       previous,
       entries,
-      revision: Math.max(known?.revision ?? 0, previous.revision),
+      revision: revisionAfter(entries, known, previous),
       journal,
       latestMs: later.timeMs,
       hash: null,

@@ -25,6 +25,10 @@ export interface SourceMember extends Pick<Member, "platform" | "memberId" | "cl
   readonly firstUploadableIndex: number;
   /** For the unencrypted copies of a base. */
   readonly scratchDir: string;
+  /** Why a third source holds the member's database to be corrupt. A member in this process has its own checks. */
+  readonly suspicion?: string | undefined;
+  /** Whether a majority has other revisions than the member. */
+  isOutvoted?(): Promise<boolean>;
   /** Resolves when everything that was committed before the call is applied. Rejects without a quorum. */
   catchUp(): Promise<void>;
   /** Writes a verified snapshot to `job.directory`. @throws {Error} */

@@ -23,6 +23,7 @@ import {
 } from "../repository/timeline.ts";
 import { unlessPermanent } from "../store/object-store.ts";
 import type { BackupContext } from "./context.ts";
+import type { RevisionCheck } from "./revision-check.ts";
 
 export interface TimelineHead {
   readonly timeline: Timeline;
@@ -39,6 +40,7 @@ export interface Search {
 
 export class TimelineFinder {
   readonly #context: BackupContext;
+  readonly #revisions: RevisionCheck;
   /** Null for a manifest that this release cannot read. */
   readonly #manifests = new Map<string, Timeline | null>();
   readonly #different = new Set<string>();
@@ -46,7 +48,8 @@ export class TimelineFinder {
   /** The newest timeline that this member lacks the entries to continue. */
   #unreachable: TimelineHead | undefined;
 
-  constructor(context: BackupContext) {
+  constructor(context: BackupContext, revisions: RevisionCheck) {
+    this.#revisions = revisions;
     this.#context = context;
   }
 
@@ -76,6 +79,7 @@ export class TimelineFinder {
       if (head !== undefined && verdict === "same" && (await this.#hasForeignBaseAfter(id, head)))
         verdict = "different";
       if (head !== undefined && verdict === "same" && !(await this.#canContinue(head))) verdict = "unknown";
+      if (head !== undefined && verdict === "same" && (await this.#revisions.differs(id, head))) verdict = "unknown";
       if (head !== undefined && verdict === "same")
         return { match: { timeline, head }, uncertain, unreachable: undefined };
       if (head !== undefined && verdict === "unknown" && listed.clusterId === clusterId)

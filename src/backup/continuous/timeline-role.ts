@@ -17,6 +17,7 @@ import { BaseKeeper } from "./base-keeper.ts";
 import { type BackupContext, tickMs, waitsOf } from "./context.ts";
 import type { LagTracker } from "./lag-tracker.ts";
 import { isLower, type PeerReport, uploaderIn } from "./peers.ts";
+import type { RevisionCheck } from "./revision-check.ts";
 import type { SegmentWriter } from "./segment-writer.ts";
 import type { TimelineFinder } from "./timeline-finder.ts";
 import type { TimelineState } from "./timeline-state.ts";
@@ -39,6 +40,7 @@ export interface RoleParts {
   readonly context: BackupContext;
   readonly lag: LagTracker;
   readonly finder: TimelineFinder;
+  readonly revisions: RevisionCheck;
   readonly writer: SegmentWriter;
   readonly failures: UploadFailures;
   /** May move the member to another timeline, which closes this role. */
@@ -224,14 +226,23 @@ export class TimelineRole {
     }
     this.#listedMs = this.#clock.monotonic();
     if (head.index > member.raft.appliedIndex && !(await this.#continues(head))) return undefined;
+    if (head !== this.head && !(await this.#hasSameRevision(head))) return undefined;
     this.#advance(head);
     return rival;
   }
 
   /** Leaves the timeline if `segment` belongs to another history. */
   async #continues(segment: Segment): Promise<boolean> {
-    if ((await this.#parts.finder.compare(this.state.timeline.id, segment)) !== "different") return true;
+    if ((await this.#parts.finder.compare(this.state.timeline.id, segment)) !== "different")
+      return this.#hasSameRevision(segment);
     this.#parts.leave(sharedTimeline);
+    return false;
+  }
+
+  /** Leaves the timeline otherwise: a restore could not replay the revisions of both members. */
+  async #hasSameRevision(segment: Segment): Promise<boolean> {
+    if (!(await this.#parts.revisions.differs(this.state.timeline.id, segment))) return true;
+    this.#parts.leave("the same entry gave another revision at this member");
     return false;
   }
 }

@@ -1,5 +1,6 @@
 /** Starts a new timeline for a member that matches none, after the other members have had their turn. */
 import { type BackupContext, reportProblem, type Waits, waitsOf } from "./context.ts";
+import type { RevisionCheck } from "./revision-check.ts";
 import type { SegmentWriter } from "./segment-writer.ts";
 import type { Search, TimelineFinder, TimelineHead } from "./timeline-finder.ts";
 import type { Timeline } from "../repository/timeline.ts";
@@ -11,13 +12,15 @@ export class TimelineStarter {
   readonly #context: BackupContext;
   readonly #finder: TimelineFinder;
   readonly #writer: SegmentWriter;
+  readonly #revisions: RevisionCheck;
   /** A timeline whose manifest is written, and whose first segment is not. */
   #created: Timeline | undefined;
   /** Monotonic. */
   #waitingSinceMs: number | undefined;
   #unreachableIndex: number | undefined;
 
-  constructor(context: BackupContext, finder: TimelineFinder, writer: SegmentWriter) {
+  constructor(context: BackupContext, finder: TimelineFinder, writer: SegmentWriter, revisions: RevisionCheck) {
+    this.#revisions = revisions;
     this.#context = context;
     this.#finder = finder;
     this.#writer = writer;
@@ -38,6 +41,7 @@ export class TimelineStarter {
     const request = await this.#writer.newestRequest();
     if (request === undefined || (!waits.isAlone && this.#mustWait(search, waits))) return undefined;
     if (this.#created === undefined) {
+      await this.#revisions.requireOwnTimeline();
       this.#created = await this.#finder.create();
       this.#waitingSinceMs = undefined;
       if (!waits.isAlone) {

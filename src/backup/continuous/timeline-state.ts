@@ -1,19 +1,26 @@
 /** What a member knows of its timeline's bases and notes, and from that, whether a restore of the present would work. */
 import type { BackupProblem } from "../../server/contract/backup-counters.ts";
 import type { BackupMetadata } from "../catalog.ts";
+import { earlierOfLog, notesOf } from "../judgement/evidence.ts";
+import { type Judgement, openMismatches, type TimelineEvidence } from "../judgement/judge.ts";
+import { type JudgedPoint, judgeEnd, recentBases, recentPoints } from "../judgement/timeline-points.ts";
 import { type BasesFolder, listBasesFolder, recipientsDigest, writeNote } from "../repository/bases.ts";
 import { boundedPeerUrls } from "../repository/deployment.ts";
 import { type Base, type Note, noteKey } from "../repository/keys.ts";
+import type { Point } from "../repository/repository.ts";
 import { getMetadata } from "../repository/snapshots.ts";
+import { summarizeReadable, type TimelineSummary } from "../repository/timeline-summary.ts";
 import { readManifest, type Timeline, writeTimeline } from "../repository/timeline.ts";
 import { readVerification, type Verification } from "../repository/verification.ts";
-import { isPermanent } from "../store/object-store.ts";
+import { isPermanent, unlessPermanent } from "../store/object-store.ts";
 import { BaseAges } from "./base-ages.ts";
 import type { BackupContext } from "./context.ts";
 
 export class TimelineState {
   timeline: Timeline;
   verification: Verification = { attemptedMs: 0, succeededMs: 0 };
+  /** The timelines of this Raft log that a gap separates from this one. */
+  earlier: readonly TimelineSummary[] = [];
   /** The keys of the bases that were read and found corrupt. */
   readonly damaged = new Set<string>();
   readonly ages: BaseAges;
@@ -22,7 +29,7 @@ export class TimelineState {
   readonly #context: BackupContext;
   readonly #closing = new AbortController();
   #folder: BasesFolder = { bases: [], lostBases: [], notes: [], keys: new Set() };
-  /** Of the intact bases with the highest index. */
+  /** Of the intact bases with the highest index, and of the other recent ones. */
   #records = new Map<string, BackupMetadata & { readonly digest: string }>();
   #listing: Promise<unknown> = Promise.resolve();
   /** The peer URLs with which the store has denied an overwrite of the manifest. */
@@ -60,6 +67,23 @@ export class TimelineState {
     return this.bases.find(({ key, index }) => index >= missingIndex && !this.damaged.has(key));
   }
 
+  get evidence(): TimelineEvidence {
+    const bases = this.bases.map((base) => (this.damaged.has(base.key) ? { ...base, isDamaged: true } : base));
+    const { timeline, notes, verification } = this;
+    return { id: timeline.id, bases, notes, verification, earlier: this.earlier.map(notesOf) };
+  }
+
+  /** @param head - the last segment. @returns no judgement without a base. */
+  judge(head: Point): { readonly latest: Judgement | undefined; readonly good: JudgedPoint | undefined } {
+    const { evidence, newest = head } = this;
+    const last = newest.index >= head.index ? newest : head;
+    const recordOf = (base: Base): BackupMetadata | undefined => this.recordOf(base);
+    return {
+      latest: judgeEnd(evidence, last, recordOf)?.judgement,
+      good: recentPoints(evidence, last, recordOf).find(({ judgement }) => judgement.verdict === "good"),
+    };
+  }
+
   recordOf({ key }: Base): (BackupMetadata & { readonly digest: string }) | undefined {
     return this.#records.get(key);
   }
@@ -92,8 +116,17 @@ export class TimelineState {
       const { id } = this.timeline;
       const folder = await listBasesFolder(store, id, this.signal);
       for (const key of this.damaged) if (!folder.keys.has(key)) this.damaged.delete(key);
-      const records = await this.#readRecords(folder);
-      this.verification = await readVerification(store, id, this.signal);
+      for (const { key, isDamaged } of folder.bases) if (isDamaged === true) this.damaged.add(key);
+      const verification = await readVerification(store, id, this.signal);
+      const records = await this.#readRecords(folder, verification);
+      // A new base may have contradicted an earlier timeline, and the operator may have resolved that.
+      const mayHaveChanged = folder.bases.length === 0 || folder.bases.at(-1)?.key !== this.bases.at(-1)?.key;
+      if (
+        this.timeline.parent?.reason === "gap" &&
+        (mayHaveChanged || this.earlier.some((each) => openMismatches(each).length > 0))
+      )
+        this.earlier = earlierOfLog(this.timeline, await summarizeReadable(store, this.signal));
+      this.verification = verification;
       this.#folder = folder;
       this.#records = records;
       this.ages.observe(folder.bases);
@@ -156,12 +189,19 @@ export class TimelineState {
     return result;
   }
 
-  async #readRecords({ bases, keys }: BasesFolder): Promise<Map<string, BackupMetadata & { digest: string }>> {
+  async #readRecords(
+    { bases, keys }: BasesFolder,
+    verification: Verification,
+  ): Promise<Map<string, BackupMetadata & { digest: string }>> {
     const records = new Map<string, BackupMetadata & { digest: string }>();
     const intact = bases.filter(({ key }) => !this.damaged.has(key));
-    for (const { key, index } of intact) {
-      if (index < intact[intact.length - 1].index || !keys.has(`${key}.json`)) continue;
-      const record = this.#records.get(key) ?? (await getMetadata(this.#context.store, key, this.signal));
+    const recent = recentBases({ bases, verification });
+    for (const base of intact) {
+      const { key, index } = base;
+      const isNewest = index === intact[intact.length - 1].index;
+      if (!(isNewest || recent.includes(base)) || !keys.has(`${key}.json`)) continue;
+      const read = (): Promise<BackupMetadata | undefined> => getMetadata(this.#context.store, key, this.signal);
+      const record = this.#records.get(key) ?? (await (isNewest ? read() : read().catch(unlessPermanent)));
       if (record !== undefined) records.set(key, { ...record, digest: recipientsDigest(record.recipients) });
     }
     return records;

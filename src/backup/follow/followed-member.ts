@@ -22,6 +22,7 @@ import { ReplicaCheck } from "./replica-check.ts";
 import { ReplicaShrinker } from "./replica-shrinker.ts";
 import { type Replica, ReplicaError } from "./replica.ts";
 import { takeBase } from "./take-base.ts";
+import { type Connect, Witnesses } from "./witnesses.ts";
 import type { WorkDirectory } from "./work-directory.ts";
 
 /** Applied in one event loop iteration. */
@@ -39,6 +40,7 @@ export interface FollowedParts {
   readonly platform: Platform;
   readonly dataDir: string;
   readonly endpoint: MemberEndpoint;
+  readonly connect: Connect;
   readonly wal: MemberWal;
   readonly work: WorkDirectory;
   readonly replica: Replica;
@@ -73,7 +75,8 @@ export class FollowedMember implements SourceMember {
     this.committedLog = new ConfirmedLog(parts.wal, parts.replica);
     this.scratchDir = parts.work.scratchDir;
     this.#parts = parts;
-    this.#check = new ReplicaCheck(parts.endpoint, parts.replica);
+    const witnesses = new Witnesses(parts.platform, parts.connect, parts.identity, () => this.#members);
+    this.#check = new ReplicaCheck(parts.endpoint, parts.replica, witnesses);
     this.#shrinker = new ReplicaShrinker(parts);
     this.#isContinuous = isNew;
   }
@@ -96,6 +99,10 @@ export class FollowedMember implements SourceMember {
 
   get backend(): SourceMember["backend"] {
     return this.#parts.replica;
+  }
+
+  get suspicion(): string | undefined {
+    return this.#check.suspicion;
   }
 
   get firstUploadableIndex(): number {
@@ -127,6 +134,7 @@ export class FollowedMember implements SourceMember {
     const status = await endpoint.status();
     if (status.memberId !== this.memberId || status.clusterId !== this.clusterId) return "replaced";
     this.#hasLeader = status.leaderId !== 0n;
+    this.#check.noteAlarm(status);
     await (wasContinuous ? wal.requireUnchanged() : this.#resume());
     if (status.appliedIndex < replica.position.index) return "replaced";
     if (this.#members.length === 0) await this.#listMembers(false);
@@ -147,6 +155,10 @@ export class FollowedMember implements SourceMember {
     await this.#whenConfirmed(appliedIndex, () => {
       if (this.platform.clock.monotonic() > untilMs) throw new Error("the follower has not caught up with its member");
     });
+  }
+
+  isOutvoted(): Promise<boolean> {
+    return this.#check.isOutvoted();
   }
 
   takeSnapshot(job: BaseJob): Promise<TakenBackup> {

@@ -14,7 +14,7 @@ export class FollowerStatus implements ContinuousBackupCounters {
   readonly #clock: Clock;
   readonly #lagMsMax: number;
   #backup: ContinuousBackupCounters | undefined;
-  #member: Pick<SourceMember, "receivesCommits"> | undefined;
+  #member: Pick<SourceMember, "receivesCommits" | "suspicion"> | undefined;
   /** Monotonic. The backup was complete then, as far as the last uploader knew. */
   #completeMs: number;
 
@@ -24,7 +24,7 @@ export class FollowerStatus implements ContinuousBackupCounters {
     this.#completeMs = clock.monotonic();
   }
 
-  attach(backup: ContinuousBackupCounters, member: Pick<SourceMember, "receivesCommits">): void {
+  attach(backup: ContinuousBackupCounters, member: Pick<SourceMember, "receivesCommits" | "suspicion">): void {
     this.#backup = backup;
     this.#member = member;
   }
@@ -42,6 +42,7 @@ export class FollowerStatus implements ContinuousBackupCounters {
       return "the repository is encrypted, but the follower has no age recipients: give it --recipients-file";
     if (this.#member?.receivesCommits === false)
       return "the member has no leader, or the follower has not caught up with it";
+    if (this.#member?.suspicion !== undefined) return `the member may be corrupt: ${this.#member.suspicion}`;
     if (problems.length > 0) return `the backup has a problem: ${problems.join(", ")}`;
     return lagMs > this.#lagMsMax ? `the repository lags by ${Math.round(lagMs / 1000)} s` : undefined;
   }
@@ -64,6 +65,10 @@ export class FollowerStatus implements ContinuousBackupCounters {
 
   get problems(): ContinuousBackupCounters["problems"] {
     return this.#backup?.problems ?? ["no-base"];
+  }
+
+  get judged(): ContinuousBackupCounters["judged"] {
+    return this.#backup?.judged ?? { verdict: undefined, good: undefined };
   }
 
   get lastBaseAt(): number {

@@ -23,8 +23,9 @@ import { guardedStore } from "./guarded-store.ts";
 import type { MemberEndpoint, MemberIdentity } from "./member-endpoint.ts";
 import { MemberReserve, SpaceError } from "./member-reserve.ts";
 import { MemberWal } from "./member-wal.ts";
-import { HashMismatchError } from "./replica-check.ts";
+import { HashMismatchError, suspicionOf } from "./replica-check.ts";
 import { type Replica, ReplicaError } from "./replica.ts";
+import type { Connect } from "./witnesses.ts";
 import { WorkDirectory } from "./work-directory.ts";
 
 const pollMs = 100;
@@ -44,6 +45,8 @@ export interface FollowerOptions {
   readonly platform: Platform;
   readonly settings: ContinuousSettings;
   readonly endpoint: MemberEndpoint;
+  /** To another member. */
+  readonly connect: Connect;
   readonly dataDir: string;
   readonly walDir: string;
   readonly workDir: string;
@@ -131,6 +134,8 @@ export class Follower {
     const wal = new MemberWal(platform.disk, walDir);
     try {
       const stored = await this.#work.openReplica();
+      if (stored === undefined && status.corruptAlarm !== undefined)
+        throw new Error(`no replica is created, because ${suspicionOf(status.corruptAlarm)}`);
       const replica = stored ?? (await this.#createReplica(wal, status.databaseBytes, signal));
       try {
         await this.#follow(status, wal, replica, stored === undefined, signal);
@@ -248,7 +253,7 @@ export class Follower {
     this.#log.error("the backup differs from the member's state", { error });
     while (!signal.aborted) {
       try {
-        return await backup?.recordMismatch(error.matchedRevision);
+        return await backup?.recordMismatch(error.matchedRevision, error.doubts);
       } catch (failure) {
         this.#report(failure, signal);
         await sleep(this.#options.platform.clock, retryMs.poll, signal);

@@ -1,4 +1,4 @@
-/** The follower's calls to its member. None is proposed to Raft, and only `Snapshot` reads the whole database. */
+/** The follower's calls to its member, and to its witnesses. None is proposed to Raft, and only `Snapshot` reads the whole database. */
 import type { Client } from "../../client/tools/client.ts";
 import { isClientError } from "../../client/client-error.ts";
 import { methods } from "../../client/methods.ts";
@@ -33,6 +33,8 @@ export interface MemberStatus extends MemberIdentity {
   /** etcd reads it before the indexes, so the entries up to `commitIndex` lead at least to this revision. */
   readonly revision: number;
   readonly databaseBytes: number;
+  /** A CORRUPT alarm names this member, or the whole cluster. */
+  readonly corruptAlarm: "member" | "cluster" | undefined;
 }
 
 export interface KeyRead {
@@ -59,14 +61,19 @@ export class MemberEndpoint {
 
   /** @throws {Error} also for a member that cannot be followed. */
   async status(): Promise<MemberStatus> {
-    const { header, version, isLearner, leader, raftIndex, raftAppliedIndex, dbSize } = await this.#status();
+    const { header, version, isLearner, leader, raftIndex, raftAppliedIndex, dbSize, errors } = await this.#status();
     const parsed = parseVersion(version);
     if (parsed === undefined || !testedVersions.includes(formatMinor(parsed))) {
       const tested = testedVersions.join(", ");
       throw new Error(`${this.url} runs etcd ${JSON.stringify(version)}; this release can follow only ${tested}`);
     }
     if (isLearner) throw new Error(`${this.url} is a learner, and can be followed only after its promotion`);
+    // The text of an alarm omits the ID 0.
+    const alarmed = errors.flatMap((error) =>
+      /alarm:\s*CORRUPT/.test(error) ? BigInt(/memberID:\s*(\d+)/.exec(error)?.[1] ?? 0) : [],
+    );
     return {
+      corruptAlarm: alarmed.includes(header?.memberId ?? -1n) ? "member" : alarmed.includes(0n) ? "cluster" : undefined,
       memberId: header?.memberId ?? 0n,
       clusterId: header?.clusterId ?? 0n,
       leaderId: leader,

@@ -28,14 +28,18 @@ type Copy = SnapshotCopy & Pick<TakenBackup, "index" | "timeMs">;
 
 /** @throws {Error} if no verified snapshot was produced. */
 export async function takeBase(parts: BaseParts, job: BaseJob): Promise<TakenBackup> {
-  const { platform, identity, endpoint, membership, tool } = parts;
+  const { platform, identity, endpoint, membership, tool, check } = parts;
+  if (check.suspicion !== undefined) throw new Error(`no base is taken, because ${check.suspicion}`);
   const source: SnapshotSource<Copy> = {
     name: "the follower's replica",
     id: formatId(identity.memberId),
     take: (part, scratch) => takeCopy(parts, part, scratch, job.signal),
-    // Asking the peers would make them scan.
-    compareWithPeers: () =>
-      Promise.resolve({ isCompared: membership.voters().length === 1, isDisputed: false, isInconclusive: false }),
+    isReplay: true,
+    async compareWithPeers(_, { original }) {
+      const isWitnessed = (await check.isWitnessed()) && original !== "omitted";
+      const isCompared = isWitnessed || membership.voters().length === 1;
+      return { isCompared, isWitnessed, isDisputed: check.suspicion !== undefined, isInconclusive: false };
+    },
     describe: () =>
       Promise.resolve({
         clusterId: formatId(identity.clusterId),

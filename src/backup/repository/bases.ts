@@ -16,39 +16,35 @@ export interface BasesFolder {
   readonly keys: ReadonlySet<string>;
 }
 
+type RowChecks = Pick<Base, "key" | "index">;
+
 export async function listBasesFolder(
   store: ObjectStore,
   timeline: string,
   signal?: AbortSignal,
-): Promise<BasesFolder> {
+): Promise<BasesFolder & { readonly rowChecks: readonly RowChecks[] }> {
+  const rowChecks: RowChecks[] = [];
   const folder = { bases: [] as Base[], lostBases: [] as Base[], notes: [] as Note[], keys: new Set<string>() };
   for await (const { key, size } of store.list(basesFolder(timeline), { signal })) {
     const base = parseBaseKey(timeline, key.replace(/\.json$/, ""), size);
     const note = parseNoteKey(timeline, key);
+    const checked = /\/\.(\d{16})-r[^/]*\.rows$/.exec(key);
+    if (checked !== null) rowChecks.push({ key, index: Number(checked[1]) });
     if (note !== undefined) folder.notes.push(note);
     else if (base === undefined) continue;
     else if (base.key === key) folder.bases.push(base);
     else if (!folder.keys.has(base.key)) folder.lostBases.push(base);
     folder.keys.add(key);
   }
-  const isDisputed = ({ index, timeMs }: Base): boolean =>
-    folder.keys.has(noteKey(timeline, { kind: "disputed", index, timeMs }));
-  return { ...folder, bases: folder.bases.map((base) => (isDisputed(base) ? { ...base, isDisputed: true } : base)) };
+  const noted = (base: Base): Base => {
+    const has = (kind: "disputed" | "damaged"): boolean => folder.keys.has(noteKey(timeline, { ...base, kind }));
+    return { ...base, ...(has("disputed") && { isDisputed: true }), ...(has("damaged") && { isDamaged: true }) };
+  };
+  return { ...folder, rowChecks, bases: folder.bases.map(noted) };
 }
 
 export function writeNote(store: ObjectStore, timeline: string, note: Note, signal?: AbortSignal): Promise<void> {
   return store.put(noteKey(timeline, note), bytesBody(Buffer.from("\n")), signal);
-}
-
-export function describeMismatch(
-  store: ObjectStore,
-  timeline: string,
-  note: Note & { readonly kind: "mismatch" },
-): string {
-  return (
-    `a replay from the base at index ${note.index} differed from the member's state at index ${note.laterIndex}, so that base or ` +
-    `the later ones hold corrupt data. When that is resolved, delete ${store.url}/${noteKey(timeline, note)}`
-  );
 }
 
 /** Downloads a base and compares it with its record. It needs no identity. @throws {StoreError} */

@@ -4,6 +4,7 @@
  *     timelines/<timeline>/timeline.json
  *     timelines/<timeline>/verification.json
  *     timelines/<timeline>/bases/<index>-r<revision>-<time>-<member>.db[.age][.json]
+ *     timelines/<timeline>/bases/.<index>-r<revision>-<time>-<member>.rows
  *     timelines/<timeline>/bases/<index>-<kind>-<details>.note
  *     timelines/<timeline>/changes/<9 digits>/<3 digits>/<last>-<first>-t<term>-r<revision>-<time>-<fingerprint>-<member>-<digest>.gz[.age]
  */
@@ -16,6 +17,8 @@ export interface Base extends Point {
   readonly isEncrypted: boolean;
   /** A `disputed` note names it. */
   readonly isDisputed?: boolean;
+  /** It was read and found corrupt. */
+  readonly isDamaged?: boolean;
 }
 
 /** The Raft entries from `first` to `index`. `revision` is a lower bound if the uploader restarted after applying them. */
@@ -48,6 +51,8 @@ export type Note =
   | { readonly kind: "unconfirmed"; readonly index: number; readonly laterIndex: number }
   /** The base with this index and time is disputed; see catalog.ts. */
   | { readonly kind: "disputed"; readonly index: number; readonly timeMs: number }
+  /** A verification found the base with this index and time corrupt. */
+  | { readonly kind: "damaged"; readonly index: number; readonly timeMs: number }
   /** The segment that ends at `index` may be the first for another set of age recipients. */
   | { readonly kind: "recipients"; readonly index: number; readonly digest: string };
 
@@ -60,7 +65,7 @@ const segmentPattern = new RegExp(
   String.raw`^(\d{16})-(\d{1,16})-t(\d{1,16})-r(\d{1,16})-${time}-([0-9a-f]{16})-([0-9a-f]{1,16})-([0-9a-f]{32})\.gz(\.age)?$`,
 );
 const notePattern = new RegExp(
-  String.raw`^(\d{16})-(?:gap-(\d{1,16})|(clock|step)-${time}-${time}|recipients-([0-9a-f]{16})|(mismatch|unconfirmed)-(\d{1,16})|disputed-${time})\.note$`,
+  String.raw`^(\d{16})-(?:gap-(\d{1,16})|(clock|step)-${time}-${time}|recipients-([0-9a-f]{16})|(mismatch|unconfirmed)-(\d{1,16})|(disputed|damaged)-${time})\.note$`,
 );
 
 export const manifestKey = (timeline: string): string => `${timelinesFolder}${timeline}/timeline.json`;
@@ -84,17 +89,17 @@ export function noteKey(timeline: string, note: Note): string {
   const start = `${basesFolder(timeline)}${padded(note.index)}-${note.kind}`;
   if (note.kind === "clock" || note.kind === "step")
     return `${start}-${compactTime(note.fromMs)}-${compactTime(note.toMs)}.note`;
-  if (note.kind === "disputed") return `${start}-${compactTime(note.timeMs)}.note`;
+  if ("timeMs" in note) return `${start}-${compactTime(note.timeMs)}.note`;
   if ("laterIndex" in note) return `${start}-${note.laterIndex}.note`;
   return `${start}-${note.kind === "gap" ? note.first : note.digest}.note`;
 }
 
 export function parseNoteKey(timeline: string, key: string): Note | undefined {
-  const [, digits, first, kind, from, to, digest, rangeKind, later, disputed] =
+  const [, digits, first, kind, from, to, digest, rangeKind, later, baseKind, taken] =
     notePattern.exec(key.slice(basesFolder(timeline).length)) ?? [];
   const [index, fromMs, toMs] = [Number(digits), parseCompactTime(from), parseCompactTime(to)];
-  const timeMs = parseCompactTime(disputed);
-  if (!Number.isNaN(timeMs)) return { kind: "disputed", index, timeMs };
+  const timeMs = parseCompactTime(taken);
+  if (!Number.isNaN(timeMs)) return { kind: baseKind === "damaged" ? baseKind : "disputed", index, timeMs };
   if (first !== undefined) return { kind: "gap", index, first: Number(first) };
   if (later !== undefined)
     return { kind: rangeKind === "mismatch" ? rangeKind : "unconfirmed", index, laterIndex: Number(later) };

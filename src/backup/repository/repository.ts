@@ -11,6 +11,8 @@ export interface Repository {
   readonly timeline?: string | undefined;
   /** The only cluster to restore, in hex. */
   readonly clusterId?: string | undefined;
+  /** The name of a base or snapshot that the operator has selected. It is used whatever the evidence against it. */
+  readonly base?: string | undefined;
 }
 
 /** The state after the Raft entry `index`, which was applied no later than `timeMs`. */

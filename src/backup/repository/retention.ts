@@ -1,6 +1,7 @@
 /** Deletes the bases and segments that no point inside the retention window needs. */
 import { assert } from "../../base/assert.ts";
-import type { Retention } from "../catalog.ts";
+import { checksKey, type Retention } from "../catalog.ts";
+import { openMismatches } from "../judgement/judge.ts";
 import type { ObjectStore } from "../store/object-store.ts";
 import { getJson } from "../store/transfer.ts";
 import { isBaseIntact, listBasesFolder } from "./bases.ts";
@@ -55,7 +56,7 @@ export async function prune(pruning: Pruning): Promise<number> {
   const byAge = retention.ageMs === 0 ? Infinity : (inside < 0 ? bases.length : inside) - 1;
   // Until the operator has resolved a mismatch, the base before it may be the only correct one.
   const mismatch = bases.findIndex(({ summary, base }) =>
-    summary.notes.some(({ kind, index }) => kind === "mismatch" && index <= base.index),
+    openMismatches(summary).some(({ index }) => index <= base.index),
   );
   const byVerification = Math.min(
     mismatch < 0 ? Infinity : mismatch,
@@ -117,6 +118,7 @@ async function removeDisputed(
     else {
       await store.remove(`${base.key}.json`, signal);
       await store.remove(base.key, signal);
+      await store.remove(checksKey(base.key, "rows"), signal);
       removed += 2;
     }
   }
@@ -175,7 +177,7 @@ async function removeBefore(
   segmentsEnd: number,
 ): Promise<number> {
   assert(oldest === undefined || segmentsEnd <= oldest.index + 1, "retention keeps the segments after the oldest base");
-  const { bases, lostBases, notes, keys } = await listBasesFolder(store, timeline, signal);
+  const { bases, lostBases, notes, keys, rowChecks } = await listBasesFolder(store, timeline, signal);
   // Another member may have pruned further meanwhile.
   if (oldest !== undefined && !keys.has(oldest.key)) return 0;
   const isExpired = ({ index }: { readonly index: number }): boolean => index < (oldest?.index ?? Infinity);
@@ -192,6 +194,7 @@ async function removeBefore(
   // A record without its base would be reported as a lost base.
   await remove(expired.map(({ key }) => `${key}.json`).filter((key) => keys.has(key)));
   await remove(bases.filter(isExpired).map(({ key }) => key));
+  await remove(rowChecks.filter(isExpired).map(({ key }) => key));
   const batch: string[] = [];
   for await (const segment of listSegments(store, timeline, 0, signal)) {
     if (segment.index >= segmentsEnd) break;

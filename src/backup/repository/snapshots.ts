@@ -32,6 +32,12 @@ export async function listAllSnapshots(store: ObjectStore): Promise<Backup[]> {
   return withRecords(store, names);
 }
 
+/** The keys that `checksKey` gives for snapshots, whether or not those still exist. */
+export async function listChecks(store: ObjectStore, signal?: AbortSignal): Promise<string[]> {
+  const files = await Array.fromAsync(store.list("", { namePrefix: ".etcd-", signal }));
+  return files.map(({ key }) => key).filter((key) => /\.(rows|damaged)$/.test(key));
+}
+
 async function withRecords(store: ObjectStore, names: readonly string[], signal?: AbortSignal): Promise<Backup[]> {
   const backups: Backup[] = [];
   for (const name of names) {

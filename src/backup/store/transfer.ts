@@ -3,6 +3,7 @@ import type { Disk } from "../../platform/disk.ts";
 import { MissingObjectError, type ObjectBody, type ObjectStore } from "./object-store.ts";
 
 const documentBytesMax = 1 << 20;
+const chunkBytes = 128 << 10;
 
 export function bytesBody(bytes: Uint8Array): ObjectBody {
   return {
@@ -65,6 +66,18 @@ export async function putFile(
       return bytes;
     };
     await store.put(key, { size: file.size(), read }, signal);
+  } finally {
+    await file.closeAsync();
+  }
+}
+
+export async function* readChunks({ disk, path }: SourceFile): AsyncGenerator<Uint8Array> {
+  const file = await disk.openAsync(path, "read");
+  try {
+    for (let position = 0; position < file.size(); position += chunkBytes) {
+      const chunk = new Uint8Array(Math.min(chunkBytes, file.size() - position));
+      yield chunk.subarray(0, await file.read(chunk, position));
+    }
   } finally {
     await file.closeAsync();
   }

@@ -1,8 +1,10 @@
 /** `quorate_backup_*`: only on a member with scheduled or continuous backup. */
+import { verdicts } from "../../base/backup-summary.ts";
 import {
   type BackupCounters,
   backupProblems,
   type ContinuousBackupCounters,
+  type JudgedBackup,
   type ScheduledBackupCounters,
 } from "../../server/contract/backup-counters.ts";
 import type { MetricsRegistry } from "./registry.ts";
@@ -15,6 +17,30 @@ export function registerBackupMetrics(registry: MetricsRegistry, { scheduled, co
     "quorate_backup_unencrypted_refused",
     "1 while nothing is backed up from here, because the repository is encrypted and no age recipients are set.",
     () => (scheduled?.isUnencryptedRefused === true || continuous?.isUnencryptedRefused === true ? 1 : 0),
+  );
+  const kinds = Object.entries({ continuous, scheduled }).flatMap(([kind, backup]) => (backup ? { kind, backup } : []));
+  registerJudgement(registry, kinds);
+}
+
+function registerJudgement(
+  registry: MetricsRegistry,
+  kinds: readonly { readonly kind: string; readonly backup: { readonly judged: JudgedBackup } }[],
+): void {
+  registry.gauge(
+    "quorate_backup_verdict",
+    "1 for the verdict on the latest state in the backup; none without a backup.",
+    () =>
+      kinds.flatMap(({ kind, backup: { judged } }) =>
+        verdicts.map((verdict) => ({ labels: { kind, verdict }, value: Number(judged.verdict === verdict) })),
+      ),
+  );
+  registry.gauge("quorate_backup_good_revision", "Revision of the newest good restore point; 0 if there is none.", () =>
+    kinds.map(({ kind, backup }) => ({ labels: { kind }, value: backup.judged.good?.revision ?? 0 })),
+  );
+  registry.gauge(
+    "quorate_backup_good_timestamp_seconds",
+    "Time of the newest good restore point; 0 if there is none.",
+    () => kinds.map(({ kind, backup }) => ({ labels: { kind }, value: seconds(backup.judged.good?.timeMs ?? 0) })),
   );
 }
 
@@ -58,6 +84,9 @@ function registerContinuous(registry: MetricsRegistry, backup: ContinuousBackupC
     "verification_last_success_timestamp_seconds",
     "When a replay of the timeline last matched the recorded hashes; 0 if never.",
     () => seconds(backup.verification.succeededMs),
+  );
+  gauge("verification_restore_seconds", "How long a restore took in the last successful replay; 0 if unknown.", () =>
+    seconds(backup.verification.range?.restoreMs ?? 0),
   );
   gauge("verification_postponed", "1 while a replay of the timeline is due, but does not fit the memory limit.", () =>
     backup.isVerificationPostponed ? 1 : 0,

@@ -1,10 +1,11 @@
 /** The error for entries that are proven to be lost. A failed request or a wrong identity never leads to it. */
+import { Refusal } from "../../backup/judgement/refusal.ts";
 import { changesFolder, type Segment } from "../../backup/repository/keys.ts";
 import { describePoint, type Point } from "../../backup/repository/repository.ts";
 import type { ObjectStore } from "../../backup/store/object-store.ts";
 
 /** The error message ends with the last restorable point. */
-export class BrokenChainError extends Error {
+export class BrokenChainError extends Refusal {
   override readonly name = "BrokenChainError";
   /** The segment that is listed, but corrupt. */
   readonly corrupt: Segment | undefined;
@@ -18,6 +19,7 @@ export class BrokenChainError extends Error {
     super(
       `${problem}. The last restorable point before it is ${describePoint(last)} ` +
         `(--timeline ${timeline} --to-index ${last.index})`,
+      [{ description: describePoint(last), flags: { timeline, "to-index": last.index } }],
       options,
     );
     this.corrupt = options?.corrupt;

@@ -21,8 +21,9 @@ export async function drill(
   snapshotPath: string,
   scratch: string,
   given?: GivenFile,
-): Promise<FileHash> {
-  const { disk } = host;
+): Promise<FileHash & { readonly restoreMs: number }> {
+  const { disk, clock } = host;
+  const startedMs = clock.monotonic();
   try {
     await restoreSnapshot(
       { ...host, log: quiet(host.log) },
@@ -39,7 +40,8 @@ export async function drill(
         initialMmapSize: 0n,
       },
     );
-    return hashDatabase(disk, join(scratch, "member", "snap", "db"), scratch);
+    const restoreMs = Math.ceil(clock.monotonic() - startedMs);
+    return { ...hashDatabase(disk, join(scratch, "member", "snap", "db"), scratch), restoreMs };
   } finally {
     tryRemove(disk, scratch, host.log, { recursive: true });
   }

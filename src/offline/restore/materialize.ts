@@ -1,5 +1,5 @@
 /** Builds the database of a restore point: downloads the base, then replays the changes after it. */
-import { describeDispute } from "../../backup/catalog.ts";
+import { Refusal, refusalIn } from "../../backup/judgement/refusal.ts";
 import type { Base } from "../../backup/repository/keys.ts";
 import { isDamage, type Point, type Repository } from "../../backup/repository/repository.ts";
 import { StoreError } from "../../backup/store/object-store.ts";
@@ -8,11 +8,11 @@ import { asError } from "../../base/errors.ts";
 import { DiskError } from "../../platform/disk.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { tryRemoveAsync } from "../../platform/try-remove.ts";
-import { BrokenChainError } from "./broken-chain.ts";
 import { openBase } from "./open-base.ts";
-import type { Replay } from "./replay.ts";
+import { MismatchError, type Replay } from "./replay.ts";
 import type { RestorePlan } from "./restore-plan.ts";
 import { describeTarget } from "./restore-target.ts";
+import { mismatchChoices } from "./select-base.ts";
 import { readChain } from "./segment-chain.ts";
 
 export interface RestoreProgress {
@@ -57,21 +57,16 @@ export async function materialize(
       replay = await openUsableBase(platform, repository, plan, base, options);
       const remedy = base.index < plan.base.index ? "an earlier base" : "another base";
       if (failures.length > 0) options.onWarning?.(`${failures[failures.length - 1].message}; starting from ${remedy}`);
-      if (base !== plan.base && base.isDisputed === true) options.onWarning?.(describeDispute(base.key));
-      const opened = replay;
-      await replayChanges(repository, plan, toIndex, replay, options).catch((error: unknown) => {
-        // Segments end with a request, so only the corrupt base had the entries after the last one.
-        const hasAllWrites = plan.segments === 0 && opened.point.revision === plan.base.revision;
-        if (!(error instanceof BrokenChainError) || !hasAllWrites || target.kind === "index") throw error;
-        options.onWarning?.(
-          `entries ${opened.point.index + 1} to ${toIndex} are not in the segments; they change no key, but may change leases, users or roles`,
-        );
-      });
+      await replayChanges(repository, plan, toIndex, replay, options);
       await replay.finish();
       options.onBuilt?.(base);
       return replay.point;
     } catch (error) {
       if (isFinal(error)) throw error;
+      if (error instanceof MismatchError && plan.timeline !== undefined && replay !== undefined) {
+        const choices = mismatchChoices(plan.timeline, plan.nearestBase ?? base, base, replay.point);
+        throw new Refusal(error.message, choices, { cause: error });
+      }
       failures.push(asError(error));
       if (replay !== undefined) failedIndex = Math.max(failedIndex, base.index);
     } finally {
@@ -82,11 +77,15 @@ export async function materialize(
   const hasReplayFailed = failedIndex >= 0;
   // A wrong identity or a denied request says nothing about what is restorable, so no advice follows it.
   const [first, last] = [failures[0], failures[failures.length - 1]];
-  const undecided = (hasReplayFailed ? failures.slice(0, -1) : failures).find((failure) => !isDamage(failure));
+  const undecided = (hasReplayFailed ? failures.slice(0, -1) : failures).find(
+    (failure) => !isDamage(failure) && refusalIn(failure) === undefined,
+  );
   if (undecided !== undefined) throw undecided;
-  if (plan.timeline === undefined || (hasReplayFailed && first === last)) throw first;
   const shown = failures.length > failuresShown ? [...failures.slice(0, failuresShown - 1), last] : failures;
   const text = shown.map(({ message }) => message).join("; ");
+  const choices = [...(refusalIn(last)?.choices ?? []), ...(await plan.choices())];
+  if (choices.length > 0) throw new Refusal(text, choices, { cause: last });
+  if (plan.timeline === undefined || (hasReplayFailed && first === last)) throw first;
   throw new Error(hasReplayFailed ? text : `${text}. No earlier point of this timeline is restorable`);
 }
 

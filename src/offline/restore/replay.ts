@@ -41,6 +41,8 @@ export class MismatchError extends Error {
 export class Replay {
   /** The recorded hashes that were compared and found equal. */
   readonly checkedHashes: KeyValueHash[] = [];
+  /** Where the last of them was computed, or shortly after it. */
+  checkedPoint: Point | undefined;
   readonly #slicer: Slicer;
   readonly #backend: Backend;
   readonly #applier: OfflineApplier;
@@ -48,7 +50,7 @@ export class Replay {
   readonly #baseCompactRevision: number | undefined;
   #timeMs: number;
   #uncommitted = 0;
-  #recorded: { readonly hash: KeyValueHash; readonly source: string } | undefined;
+  #recorded: { readonly hash: KeyValueHash; readonly source: string; readonly point: Point } | undefined;
 
   private constructor(
     platform: Platform,
@@ -124,7 +126,7 @@ export class Replay {
    */
   checkRecordedHash(): void {
     if (this.#recorded === undefined) return;
-    const { hash: expected, source } = this.#recorded;
+    const { hash: expected, source, point } = this.#recorded;
     const { currentRevision, compactRevision } = this.#applier.store;
     this.#recorded = undefined;
     const isCurrent = expected.revision === currentRevision;
@@ -135,6 +137,7 @@ export class Replay {
         `the replay has HashKV ${hash} at revision ${expected.revision}, but ${source} records ${expected.hash}`,
       );
     this.checkedHashes.push(expected);
+    this.checkedPoint = { ...point, revision: expected.revision };
   }
 
   /** Commits everything, without fsync. */
@@ -155,7 +158,8 @@ export class Replay {
   }
 
   #rememberHash(hash: KeyValueHash, source: string): void {
-    if (this.#options.checksHashes === true && this.checkedHashes.at(-1) !== hash) this.#recorded = { hash, source };
+    if (this.#options.checksHashes === true && this.checkedHashes.at(-1) !== hash)
+      this.#recorded = { hash, source, point: this.point };
   }
 
   #hashAt(revision: number): KeyValueHash {

@@ -1,40 +1,66 @@
 /** Selects the timeline, base and segments that lead to a restore point, with a number of requests that does not grow with the retention. */
-import { describeDispute } from "../../backup/catalog.ts";
-import { describeMismatch } from "../../backup/repository/bases.ts";
-import { type Base, noteKey, type Segment } from "../../backup/repository/keys.ts";
+import { earlierOfLog, timelineEvidence } from "../../backup/judgement/evidence.ts";
+import { isContradicted, type Judgement } from "../../backup/judgement/judge.ts";
+import { type Choice, refusalOf } from "../../backup/judgement/refusal.ts";
+import { hasGapBetween } from "../../backup/judgement/timeline-points.ts";
+import type { Base, Segment } from "../../backup/repository/keys.ts";
 import { describePoint, type Point, pointOf, type Repository } from "../../backup/repository/repository.ts";
-import { SegmentPages } from "../../backup/repository/segment-listing.ts";
-import { summarizeTimelines, type TimelineSummary } from "../../backup/repository/timeline-summary.ts";
+import { findHead, SegmentPages } from "../../backup/repository/segment-listing.ts";
+import {
+  summarizeReadable,
+  summarizeTimelines,
+  type TimelineSummary,
+} from "../../backup/repository/timeline-summary.ts";
 import type { Timeline } from "../../backup/repository/timeline.ts";
 import { StoreError } from "../../backup/store/object-store.ts";
 import { InvariantError } from "../../base/assert.ts";
 import { BrokenChainError, missingEntries } from "./broken-chain.ts";
 import { resolveTime } from "./resolve-time.ts";
 import { describeTarget, type RestoreTarget } from "./restore-target.ts";
-import { listSavedSnapshots, noBackup, selectSnapshot } from "./select-snapshot.ts";
-import { selectTimeline } from "./select-timeline.ts";
+import {
+  baseChoices,
+  type ExaminedTimeline,
+  firstOfUnchecked,
+  isSelected,
+  judgeBases,
+  type JudgedBase,
+  precedesMismatch,
+} from "./select-base.ts";
+import { listSavedSnapshots, noBackup, selectSnapshot, snapshotChoices } from "./select-snapshot.ts";
+import { containsTarget, selectTimeline } from "./select-timeline.ts";
 
 export type { RestoreTarget } from "./restore-target.ts";
 
-export interface RestorePlan extends Chain {
+export interface RestorePlan extends Route {
   readonly target: RestoreTarget;
   /** Undefined for a saved snapshot, which has no changes after it. */
   readonly timeline: Timeline | undefined;
   /** Hex. */
   readonly clusterId: string;
-  readonly base: Base;
-  /** The other bases that lead to the target, in the order in which they are tried if `base` fails. */
-  readonly otherBases: readonly Base[];
   /** The replay ends here or at the target revision. Undefined if finding the target time needs an identity. */
   readonly toIndex: number | undefined;
   /** Undefined if only the replay will show it. */
   readonly revision: number | undefined;
   /** Whether the backup ends before the target, so that later writes may be missing from it. */
   readonly isLatest: boolean;
-  /** Reasons why the result may not be what the operator means. */
-  readonly warnings: readonly string[];
   /** The highest revision in the whole repository. Clients may have seen it. */
   readonly highestRevision: number;
+}
+
+interface Route extends Chain {
+  readonly base: Base;
+  /** Of the result. It is bad only if the operator has named the base, or if the restore will find out by reading it. */
+  readonly judgement: Judgement;
+  /** The other bases that lead to the target, in the order in which they are tried if `base` fails. */
+  readonly otherBases: readonly Base[];
+  /** Set if the replay passes this base, because nothing has checked its new rows. */
+  readonly nearestBase?: Base;
+  /** Another base may lead to other data at the same point. */
+  readonly isContested: boolean;
+  /** What the operator can name if those bases fail too. */
+  readonly choices: () => Promise<Choice[]>;
+  /** Reasons why the result may not be what the operator means. */
+  readonly warnings: readonly string[];
 }
 
 interface Chain {
@@ -48,13 +74,22 @@ interface Chain {
   readonly isEstimate: boolean;
 }
 
+type Start = "checked" | "nearest";
+
 type Position = Exclude<RestoreTarget, { readonly kind: "time" }>;
 
 /** The pages after the base that are checked for gaps, before the plan skips to the target. */
 const checkedPages = 3;
 
-/** @throws {Error} if the target is not restorable, or is ambiguous. */
-export async function planRestore(repository: Repository, target: RestoreTarget): Promise<RestorePlan> {
+/**
+ * @param start - `nearest` starts at the last usable base before the target. `checked` replays the rows that nothing has checked.
+ * @throws {Refusal} if the target is bad or ambiguous. @throws {Error} if it is not restorable.
+ */
+export async function planRestore(
+  repository: Repository,
+  target: RestoreTarget,
+  start: Start = "checked",
+): Promise<RestorePlan> {
   const { store } = repository;
   const all = await summarizeTimelines(store, repository.timeline);
   const saved = repository.timeline === undefined ? await listSavedSnapshots(store) : [];
@@ -64,80 +99,80 @@ export async function planRestore(repository: Repository, target: RestoreTarget)
   const [summaries, snapshots] = [all.summaries.filter(({ timeline }) => isWanted(timeline)), saved.filter(isWanted)];
   if (repository.clusterId !== undefined && summaries.length + snapshots.length === 0)
     throw new Error(`${store.url} holds no backup of cluster ${repository.clusterId}`);
-  const selected = await selectSnapshot(store, { snapshots, summaries }, target);
+  const named = summaries.filter(
+    (each) => containsTarget(each, target) && each.bases.some((base) => isSelected(repository, base)),
+  );
+  const selected = named.length > 0 ? undefined : await selectSnapshot(repository, { snapshots, summaries }, target);
   if (selected !== undefined) {
-    const { snapshot: base, warnings } = selected;
-    const source = { timeline: undefined, clusterId: base.clusterId, base, otherBases: [] };
+    const { snapshot: base, judgement, warnings } = selected;
+    const choices = (): Promise<Choice[]> => snapshotChoices(store, { snapshots, summaries }, base);
+    const source = { timeline: undefined, clusterId: base.clusterId, base, otherBases: [], isContested: false };
     return {
       target,
       ...source,
+      judgement,
+      choices,
       ...emptyChain(base),
       toIndex: 0,
       revision: base.revision,
       isLatest: target.kind !== "revision",
-      warnings,
+      warnings: [...warnings, ...warningsOf(judgement)],
       highestRevision,
     };
   }
   if (summaries.length === 0) throw new Error(noBackup(store, snapshots, target));
-  const { summary, warnings } = await selectTimeline(repository, summaries, target);
-  const plan = await planInTimeline(repository, summary, target);
-  // A member saw these entries in the repository, so the timeline did not end before them.
-  const lostEnd = summary.notes.findLast(({ kind, index }) => kind === "gap" && index > plan.end.index);
-  if (plan.isLatest && lostEnd !== undefined) {
-    const { id } = summary.timeline;
-    throw new BrokenChainError(missingEntries(store, id, plan.end.index + 1, lostEnd.index), id, plan.end);
-  }
-  rejectUnconfirmed(repository, summary, plan);
-  const mismatches = summary.notes
-    .filter((note) => note.kind === "mismatch")
-    .filter(({ index }) => index <= plan.base.index)
-    .map((note) => describeMismatch(store, summary.timeline.id, note));
+  const { summary, warnings } = await selectTimeline(repository, named.length > 0 ? named : summaries, target);
+  const { id } = summary.timeline;
+  const timelines = repository.timeline === undefined ? all.summaries : await summarizeReadable(store);
+  const evidence = await timelineEvidence(store, summary, timelines);
+  const examined = { summary, evidence, earlier: earlierOfLog(summary.timeline, timelines) };
+  const plan = await planInTimeline(repository, examined, target, start);
+  const lostIndex = plan.isLatest ? await lostEndOf(repository, examined, plan.end) : undefined;
+  if (lostIndex !== undefined)
+    throw new BrokenChainError(missingEntries(store, id, plan.end.index + 1, lostIndex), id, plan.end);
   const emptied = all.emptyIds
-    .filter((id) => plan.isLatest && id > summary.timeline.id)
+    .filter((later) => plan.isLatest && later > id)
     .map(
-      (id) => `timeline ${id} began later, but holds no base or segment; any writes of its cluster are not included`,
+      (later) =>
+        `timeline ${later} began later, but holds no base or segment; any writes of its cluster are not included`,
     );
   return {
     ...plan,
-    warnings: [...warnings, ...mismatches, ...disputesOf(plan), ...emptied, ...plan.warnings],
+    warnings: [...warnings, ...warningsOf(plan.judgement), ...emptied, ...plan.warnings],
     highestRevision,
   };
 }
 
-/** Upstream members may have applied these entries differently than a replay does. */
-function rejectUnconfirmed(
-  { store }: Repository,
-  { timeline, notes }: TimelineSummary,
-  { base, end, revision, isLatest }: Pick<RestorePlan, "base" | "end" | "revision" | "isLatest">,
-): void {
-  if (end.index <= base.index || (!isLatest && revision === base.revision)) return;
-  for (const note of notes) {
-    if (note.kind !== "unconfirmed" || base.index >= note.laterIndex || end.index <= note.index) continue;
-    throw new Error(
-      `a replay of the entries ${note.index + 1} to ${note.laterIndex} had another hash than the member, so the result may be a state ` +
-        `that never existed. Restore the revision of a base, or accept the replay by deleting ${store.url}/${noteKey(timeline.id, note)}`,
-    );
-  }
+function warningsOf(judgement: Judgement): string[] {
+  return isContradicted(judgement) ? [judgement.reason] : [];
 }
 
-function disputesOf({ base, otherBases }: Pick<RestorePlan, "base" | "otherBases">): string[] {
-  if (base.isDisputed === true) return [describeDispute(base.key)];
-  const skipped = otherBases.find(({ key, isDisputed }) => isDisputed === true && key > base.key);
-  return skipped === undefined ? [] : [`${describeDispute(skipped.key)}; starting from an earlier base`];
+/** An entry after `end` that a member or a verification has seen in the repository. */
+async function lostEndOf(
+  { store }: Repository,
+  { summary, evidence }: ExaminedTimeline,
+  end: Point,
+): Promise<number | undefined> {
+  const noted = summary.notes.findLast(({ kind, index }) => kind === "gap" && index > end.index)?.index;
+  const replayed = evidence.verification.range?.endIndex ?? 0;
+  if (noted !== undefined || replayed <= Math.max(end.index, summary.last.index)) return noted;
+  // The verification may be newer than the listing.
+  return ((await findHead(store, evidence.id, { fromIndex: end.index }))?.index ?? 0) < replayed ? replayed : undefined;
 }
 
 async function planInTimeline(
   repository: Repository,
-  summary: TimelineSummary,
+  examined: ExaminedTimeline,
   target: RestoreTarget,
+  start: Start,
 ): Promise<Omit<RestorePlan, "highestRevision">> {
+  const { summary } = examined;
   const { timeline, lostBases } = summary;
   const pages = new SegmentPages(repository.store, timeline.id);
   const common = { target, timeline, clusterId: timeline.clusterId };
   if (target.kind === "time") {
     const { point, unread, warnings } = await resolveTime(repository, summary, pages, target.timeMs);
-    const plan = await planPosition(repository, summary, pages, { kind: "index", index: point.index });
+    const plan = await planPosition(repository, examined, pages, { kind: "index", index: point.index }, start);
     const exact = unread === undefined ? { toIndex: point.index, revision: point.revision } : undefined;
     const range = unread === undefined ? {} : { beforeEnd: point, end: pointOf(unread) };
     return {
@@ -147,17 +182,17 @@ async function planInTimeline(
       toIndex: exact?.toIndex,
       revision: exact?.revision,
       isLatest: point.index >= (summary.head?.index ?? 0),
-      warnings,
+      warnings: [...plan.warnings, ...warnings],
     };
   }
-  const plan = await planPosition(repository, summary, pages, target);
+  const plan = await planPosition(repository, examined, pages, target, start);
   const { end } = plan;
   const lost = lostBases.findLast(({ revision }) => revision > end.revision);
   if (target.kind === "latest" && lost !== undefined)
     throw new BrokenChainError(`${repository.store.url}/${lost.key} is missing`, timeline.id, end);
   const toIndex = target.kind === "index" ? target.index : end.index;
   const revision = target.kind === "revision" ? target.revision : toIndex === end.index ? end.revision : undefined;
-  return { ...common, ...plan, toIndex, revision, isLatest: target.kind === "latest", warnings: [] };
+  return { ...common, ...plan, toIndex, revision, isLatest: target.kind === "latest" };
 }
 
 function emptyChain(base: Base): Chain {
@@ -172,39 +207,74 @@ function isBefore(point: Point, target: Position): boolean {
 
 async function planPosition(
   repository: Repository,
-  summary: TimelineSummary,
+  examined: ExaminedTimeline,
   pages: SegmentPages,
   target: Position,
-): Promise<Chain & Pick<RestorePlan, "base" | "otherBases">> {
+  start: Start,
+): Promise<Route> {
+  const { summary, evidence } = examined;
   const { bases } = summary;
   const isUsable = (base: Base): boolean =>
     isBefore(base, target) || (target.kind === "index" && base.index === target.index);
   // A base at the target revision may hold later leases and users, so an earlier base is preferred.
   const exact = bases.filter(({ revision }) => target.kind === "revision" && revision === target.revision);
   const candidates = [...bases.filter(isUsable).reverse(), ...exact];
-  const undisputed = candidates.filter(({ isDisputed }) => isDisputed !== true);
-  const preferred = [...new Set([...undisputed, ...candidates])];
-  const [base] = candidates;
+  const follow = async (base: Base): Promise<Chain & { readonly base: Base }> => ({
+    base,
+    ...(await followChain(repository, summary, pages, base, target)),
+  });
+  const named = candidates.find((base) => isSelected(repository, base));
+  const nearest = await follow(named ?? candidates[0]).catch((error: unknown) => {
+    if (!(error instanceof BrokenChainError) || exact.length === 0 || named !== undefined) throw error;
+    return { base: exact[0], ...emptyChain(exact[0]) };
+  });
+  const end = target.kind === "index" ? { ...nearest.end, index: target.index } : nearest.end;
+  // Earlier bases lead through the same broken chain.
+  const leading = named === undefined ? candidates.slice(candidates.indexOf(nearest.base)) : [named];
+  const judged = await judgeBases(repository, evidence, leading, (base) => (exact.includes(base) ? base : end));
+  const choices = (): Promise<Choice[]> => Promise.resolve(baseChoices(examined, judged, end));
+  const [first] = judged;
+  const usable = judged.filter(({ judgement }) => !isContradicted(judgement));
+  const routeFrom = ({ base, judgement }: JudgedBase, chain: Chain, warnings: readonly string[] = []): Route => ({
+    ...chain,
+    base,
+    judgement,
+    otherBases: usable.map((each) => each.base).filter((each) => each !== base),
+    isContested: named !== undefined || isContradicted(first.judgement) || isContradicted(judgement),
+    choices,
+    warnings,
+  });
+  const tryFrom = (other: JudgedBase, warning: string[]): Promise<Route | undefined> =>
+    follow(other.base).then(
+      (chain) => routeFrom(other, chain, warning),
+      (error: unknown) => {
+        if (error instanceof StoreError || error instanceof InvariantError) throw error;
+        return undefined;
+      },
+    );
+  if (named !== undefined) return routeFrom(first, nearest);
   // The segments come from the Raft log, so a replay from an earlier base avoids the corruption of a database.
-  if (preferred[0] !== base && !hasGapBetween(summary, preferred[0], base)) {
-    try {
-      const chain = await followChain(repository, summary, pages, preferred[0], target);
-      return { base: preferred[0], otherBases: preferred.slice(1), ...chain };
-    } catch (error) {
-      if (error instanceof StoreError || error instanceof InvariantError) throw error;
-    }
+  if (first === usable[0]) {
+    const earliest =
+      start === "nearest"
+        ? first.base
+        : await firstOfUnchecked(
+            repository,
+            evidence,
+            usable.map(({ base }) => base),
+          );
+    const route = earliest === first.base ? undefined : await tryFrom({ ...first, base: earliest }, []);
+    // The segments may end before the nearest base, or lack its last entries.
+    const isComplete = route !== undefined && route.end.index >= nearest.end.index;
+    return isComplete ? { ...route, nearestBase: first.base } : routeFrom(first, nearest);
   }
-  const otherBases = preferred.filter((each) => each !== base);
-  try {
-    return { base, otherBases, ...(await followChain(repository, summary, pages, base, target)) };
-  } catch (error) {
-    if (!(error instanceof BrokenChainError) || exact.length === 0) throw error;
-    return { base: exact[0], otherBases: exact.slice(1), ...emptyChain(exact[0]) };
-  }
-}
-
-function hasGapBetween({ notes }: TimelineSummary, from: Base, to: Base): boolean {
-  return notes.some((note) => note.kind === "gap" && note.index > from.index && note.first <= to.index);
+  const other =
+    usable.find(({ base }) => !hasGapBetween(summary, base, first.base)) ??
+    judged.find((each) => exact.includes(each.base) && precedesMismatch(evidence, each));
+  const route =
+    other && (await tryFrom(other, other === first ? [] : [`${first.judgement.reason}; starting from another base`]));
+  if (route !== undefined) return route;
+  throw refusalOf(`${describeTarget(target)} in ${repository.store.url}`, first.judgement, await choices());
 }
 
 async function followChain(

@@ -66,13 +66,12 @@ export async function restorePoint(
 async function replaceCluster(
   { disk, clock, log }: Platform,
   path: string,
-  { timeline, base, otherBases }: RestorePlan,
+  { timeline, isContested }: RestorePlan,
   options: RestorePointOptions & { readonly point: Point; readonly used: Base },
 ): Promise<{ readonly cluster: NewCluster; readonly peerUrls: readonly string[] }> {
   const { point, used } = options;
-  // Another machine may have restored the same point from the disputed base, with different data.
-  const skipsDispute = [base, ...otherBases].some(({ key, isDisputed }) => isDisputed === true && key > used.key);
-  const source = timeline === undefined || skipsDispute ? used.key : timeline.id;
+  // Another machine may have restored the same point from another base, with different data.
+  const source = timeline === undefined || isContested ? used.key : timeline.id;
   const backend = await Backend.open(disk, clock, log, path, { batchIntervalMs: 3_600_000, noSync: true });
   try {
     const replaced = timeline === undefined ? [] : Membership.open(backend, Infinity).members();

@@ -1,30 +1,34 @@
 /** Selects a saved or scheduled snapshot for a restore target. One is used only where no timeline has the target. */
 import { inHistoryOrder, isUnconfirmed, sequenceOf } from "../../backup/backup-order.ts";
-import {
-  type Backup,
-  backupsAmong,
-  describeDispute,
-  isDisputed,
-  isReadableName,
-  parseBackupName,
-} from "../../backup/catalog.ts";
+import { type Backup, backupsAmong, isReadableName, parseBackupName } from "../../backup/catalog.ts";
+import { withDamage, withRecord as withReadableRecord } from "../../backup/judgement/evidence.ts";
+import { isContradicted, judge, type Judgement, type StoredBackup } from "../../backup/judgement/judge.ts";
+import { type Choice, Refusal, refusalOf } from "../../backup/judgement/refusal.ts";
 import type { Base } from "../../backup/repository/keys.ts";
-import { describePoint } from "../../backup/repository/repository.ts";
+import { describePoint, type Repository } from "../../backup/repository/repository.ts";
 import { getMetadata } from "../../backup/repository/snapshots.ts";
 import type { TimelineSummary } from "../../backup/repository/timeline-summary.ts";
 import type { ObjectStore } from "../../backup/store/object-store.ts";
 import { describeTarget, type RestoreTarget } from "./restore-target.ts";
+import { isSelected } from "./select-base.ts";
 import { containsTarget } from "./select-timeline.ts";
 
 /** Its Raft index is unknown until it is read, and is given as 0. */
 export type SavedSnapshot = Base & { readonly clusterId: string };
 
-type RecordedSnapshot = SavedSnapshot & Pick<Backup, "facts">;
+type RecordedSnapshot = SavedSnapshot & Pick<Backup, "facts"> & Pick<StoredBackup, "record">;
 
 interface Contents {
   readonly snapshots: readonly SavedSnapshot[];
   readonly summaries: readonly TimelineSummary[];
 }
+
+export interface JudgedSnapshot {
+  readonly snapshot: SavedSnapshot & StoredBackup;
+  readonly judgement: Judgement;
+}
+
+type Selection = JudgedSnapshot & { readonly warnings: readonly string[] };
 
 const uncertainNamedMax = 5;
 
@@ -38,24 +42,122 @@ export async function listSavedSnapshots(store: ObjectStore): Promise<SavedSnaps
   return backupsAmong(snapshots).sort((a, b) => a.timeMs - b.timeMs || a.revision - b.revision);
 }
 
-/** @throws {Error} if several clusters may be meant. */
+/**
+ * Reads its record, and those of the snapshots that may contradict it.
+ *
+ * @param snapshots - from {@link listSavedSnapshots}.
+ */
+export async function judgeSnapshot(
+  store: ObjectStore,
+  snapshots: readonly SavedSnapshot[],
+  wanted: SavedSnapshot,
+): Promise<JudgedSnapshot> {
+  const { key, clusterId } = wanted;
+  const own = snapshots.filter((each) => each.clusterId === clusterId);
+  // The retention may have deleted it since the caller's listing.
+  const all = await withDamage(store, own.some((each) => each.key === key) ? own : [wanted]);
+  const at = all.findIndex((each) => each.key === key);
+  const snapshot = await withReadableRecord(store, all[at]);
+  const earlier = snapshot.record?.sequence === undefined ? all.slice(0, at) : [];
+  const higher = earlier.findLast(({ revision }) => revision > snapshot.revision);
+  const others: StoredBackup[] = [];
+  for (const other of all.toSpliced(at, 1)) {
+    const isRival = other === all[at + 1] || other === higher || other.key === snapshot.record?.differsFrom?.name;
+    others.push(isRival ? await withReadableRecord(store, other) : other);
+  }
+  return { snapshot, judgement: judge({ snapshot, others }) };
+}
+
+/** Reads every record. */
+export async function judgeSnapshots(
+  store: ObjectStore,
+  snapshots: readonly SavedSnapshot[],
+): Promise<JudgedSnapshot[]> {
+  const all: (SavedSnapshot & StoredBackup)[] = [];
+  for (const snapshot of await withDamage(store, snapshots)) all.push(await withReadableRecord(store, snapshot));
+  return all.map((snapshot) => {
+    const others = all.filter((other) => other !== snapshot && other.clusterId === snapshot.clusterId);
+    return { snapshot, judgement: judge({ snapshot, others }) };
+  });
+}
+
+/** @throws {Refusal} if the snapshot is contradicted and not named, or if several clusters may be meant. */
 export async function selectSnapshot(
+  repository: Repository,
+  contents: Contents,
+  target: RestoreTarget,
+): Promise<Selection | undefined> {
+  const { store } = repository;
+  const { snapshots, summaries } = contents;
+  if (target.kind === "index") return undefined;
+  const matches = snapshots.filter(({ revision }) => target.kind !== "revision" || revision === target.revision);
+  const named = matches.find((snapshot) => isSelected(repository, snapshot));
+  if (named !== undefined) return { ...(await judgeSnapshot(store, snapshots, named)), warnings: otherFormat(named) };
+  const refusal = async ({ snapshot, judgement }: JudgedSnapshot): Promise<Refusal> =>
+    refusalOf(`${describeTarget(target)} in ${store.url}`, judgement, await snapshotChoices(store, contents, snapshot));
+  if (target.kind === "revision") {
+    if (matches.length === 0 || summaries.some((summary) => containsTarget(summary, target))) return undefined;
+    const judged: JudgedSnapshot[] = [];
+    for (const match of matches.filter(({ clusterId }) => clusterId === matches.at(-1)?.clusterId).reverse()) {
+      const each = await judgeSnapshot(store, snapshots, match);
+      judged.push(each);
+      if (each.judgement.verdict !== "bad") break;
+    }
+    const usable = judged.find(({ judgement }) => judgement.verdict !== "bad");
+    // The revision names a snapshot unless another one has other data.
+    if (usable === undefined && new Set(judged.map(({ snapshot }) => snapshot.record?.hash)).size > 1)
+      throw await refusal(judged[0]);
+    const chosen = usable ?? judged[0];
+    return { ...chosen, warnings: [...otherClusters(chosen.snapshot, matches), ...otherFormat(chosen.snapshot)] };
+  }
+  const found = await selectByTime(store, contents, target);
+  if (found === undefined) return undefined;
+  const { snapshot, rivals, warnings } = found;
+  const known = snapshots.map((each) => rivals.find(({ key }) => key === each.key) ?? each);
+  const judged = await judgeSnapshot(store, known, snapshot);
+  if (isContradicted(judged.judgement)) throw await refusal(judged);
+  return { ...judged, warnings };
+}
+
+/** The snapshot itself, the backups that it contradicts, the newest snapshot that is not bad, and the cluster's newest timeline. */
+export async function snapshotChoices(
+  store: ObjectStore,
+  { snapshots, summaries }: Contents,
+  { key, clusterId }: Pick<SavedSnapshot, "key" | "clusterId">,
+): Promise<Choice[]> {
+  const judged = await judgeSnapshots(
+    store,
+    snapshots.filter((each) => each.clusterId === clusterId),
+  );
+  const own = judged.find(({ snapshot }) => snapshot.key === key);
+  const usable = judged.findLast((each) => each !== own && each.judgement.verdict !== "bad");
+  const isSide = (each: JudgedSnapshot): boolean =>
+    each === own ? isContradicted(each.judgement) : own?.judgement.reason.includes(each.snapshot.key) === true;
+  const timeline = summaries.findLast((each) => each.timeline.clusterId === clusterId && each.bases.length > 0);
+  return [
+    ...judged
+      .filter((each) => each === usable || isSide(each))
+      .map(({ snapshot, judgement }) => ({
+        description: `the snapshot of ${describePoint(snapshot)} (${judgement.verdict})`,
+        flags: { base: snapshot.key },
+      })),
+    ...(timeline === undefined
+      ? []
+      : [
+          {
+            description: `the continuous backup, up to ${describePoint(timeline.last)}`,
+            flags: { timeline: timeline.timeline.id },
+          },
+        ]),
+  ];
+}
+
+async function selectByTime(
   store: ObjectStore,
   contents: Contents,
   target: RestoreTarget,
-): Promise<{ readonly snapshot: SavedSnapshot; readonly warnings: readonly string[] } | undefined> {
+): Promise<(Omit<Selection, "judgement"> & { readonly rivals: readonly RecordedSnapshot[] }) | undefined> {
   const { snapshots, summaries } = contents;
-  if (target.kind === "index") return undefined;
-  if (target.kind === "revision") {
-    if (summaries.some((summary) => containsTarget(summary, target))) return undefined;
-    const matches = snapshots.filter(({ revision }) => revision === target.revision);
-    if (matches.length === 0) return undefined;
-    const snapshot = await preferUndisputed(store, matches);
-    return {
-      snapshot,
-      warnings: [...otherClusters(snapshot, matches), ...dispute(snapshot), ...otherFormat(snapshot)],
-    };
-  }
   const timeMs = target.kind === "time" ? target.timeMs : Infinity;
   const earlier = snapshots.filter((each) => each.timeMs <= timeMs);
   let snapshot = earlier.length === 0 ? undefined : await withRecord(store, earlier[earlier.length - 1]);
@@ -78,10 +180,12 @@ export async function selectSnapshot(
   if (baseless !== undefined) {
     const problem = `timeline ${baseless.timeline.id} has later writes than ${snapshot.key}, up to ${describePoint(baseless.last)}, but no base`;
     if (target.kind === "latest")
-      throw new Error(`${problem}; to restore without them, give --to-revision ${snapshot.revision}`);
+      throw new Refusal(`${problem}; to restore without them, give --to-revision ${snapshot.revision}`, [
+        { description: describePoint(snapshot), flags: { base: snapshot.key } },
+      ]);
     warnings.push(problem);
   }
-  return { snapshot, warnings: [...warnings, ...dispute(snapshot), ...otherFormat(snapshot)] };
+  return { snapshot, rivals, warnings: [...warnings, ...otherFormat(snapshot)] };
 }
 
 export function noBackup(store: ObjectStore, snapshots: readonly SavedSnapshot[], target: RestoreTarget): string {
@@ -95,24 +199,7 @@ export function noBackup(store: ObjectStore, snapshots: readonly SavedSnapshot[]
 /** Adds the record, and the exact time from it. */
 async function withRecord(store: ObjectStore, snapshot: SavedSnapshot): Promise<RecordedSnapshot> {
   const facts = await getMetadata(store, snapshot.key);
-  return { ...snapshot, timeMs: Date.parse(facts?.createdAt ?? "") || snapshot.timeMs, facts };
-}
-
-/** The last of `matches`, which have one revision, unless it is disputed and another of its cluster is not. */
-async function preferUndisputed(store: ObjectStore, matches: readonly SavedSnapshot[]): Promise<RecordedSnapshot> {
-  const last = await withRecord(store, matches[matches.length - 1]);
-  if (!isDisputed(last)) return last;
-  for (const match of matches.slice(0, -1).reverse()) {
-    const other = await withRecord(store, match);
-    if (other.clusterId === last.clusterId && other.facts !== undefined && !isDisputed(other)) return other;
-  }
-  return last;
-}
-
-/** An earlier snapshot would lose writes, so the operator chooses. */
-function dispute(snapshot: RecordedSnapshot): string[] {
-  const advice = 'to select another snapshot with --to-revision, see "quorate backup list"';
-  return isDisputed(snapshot) ? [`${describeDispute(snapshot.key)}; ${advice}`] : [];
+  return { ...snapshot, timeMs: Date.parse(facts?.createdAt ?? "") || snapshot.timeMs, facts, record: facts };
 }
 
 /**
@@ -210,8 +297,13 @@ function rejectAmbiguousCluster(store: ObjectStore, chosen: SavedSnapshot, { sna
   );
   const other = timeline !== undefined && !isEarlier ? timeline : snapshot;
   if (other === undefined) return;
-  throw new Error(
+  throw new Refusal(
     `${store.url} holds backups of several clusters: select one with "quorate restore --cluster-id ${chosen.clusterId}" ` +
       `(${describePoint(chosen)}) or "quorate restore --cluster-id ${other.clusterId}"`,
+    [chosen, other].map(({ clusterId }) => ({
+      description: `cluster ${clusterId}`,
+      flags: { "cluster-id": clusterId },
+    })),
+    { isBad: false },
   );
 }

@@ -11,6 +11,7 @@
  *     possiblyReplaced     warning    the time is past the end of a timeline that another cluster has replaced
  *     otherDeployment      warning    the chosen timeline has other peer URLs than the first, as after a rehearsal
  */
+import { Refusal } from "../../backup/judgement/refusal.ts";
 import { otherDeployments, writersOf } from "../../backup/repository/deployment.ts";
 import { familyOf, mayHaveRestartedEmpty, relate } from "../../backup/repository/lineage.ts";
 import { describePoint, type Repository } from "../../backup/repository/repository.ts";
@@ -49,8 +50,16 @@ export async function selectTimeline(
   target: RestoreTarget,
 ): Promise<SelectedTimeline> {
   const { url } = repository.store;
+  const choices = all
+    .filter((summary) => containsTarget(summary, target))
+    .map(({ timeline }) => ({
+      description: `timeline ${describeTimeline(timeline)}`,
+      flags: { timeline: timeline.id },
+    }));
   const rejection = (problem: string): Error =>
-    new Error(`${problem}. ${url} holds:\n${all.map((each) => describe(each, all)).join("\n")}`);
+    new Refusal(`${problem}. ${url} holds:\n${all.map((each) => describe(each, all)).join("\n")}`, choices, {
+      isBad: choices.length === 0,
+    });
   const { summaries, diverging } = await withoutDuplicates(repository, all, target);
   const baseProblem = newestLacksBase(url, summaries, target);
   if (baseProblem !== undefined) throw rejection(baseProblem);

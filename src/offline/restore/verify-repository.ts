@@ -1,18 +1,21 @@
 /** Proves that a timeline restores: replays every window from its oldest base, and compares each recorded HashKV. */
 import type { BackupMetadata } from "../../backup/catalog.ts";
+import { describeMismatch, openMismatches } from "../../backup/judgement/judge.ts";
 import { isCoveredByLaterTimeline } from "../../backup/repository/abandoned-timeline.ts";
-import { describeMismatch, isBaseIntact } from "../../backup/repository/bases.ts";
+import { isBaseIntact } from "../../backup/repository/bases.ts";
 import type { Base, Note } from "../../backup/repository/keys.ts";
-import { type Point, pointOf, type Repository } from "../../backup/repository/repository.ts";
+import { DamageError, type Point, pointOf, type Repository } from "../../backup/repository/repository.ts";
 import type { TimelineSummary } from "../../backup/repository/timeline-summary.ts";
+import { readVerification, type VerifiedRange } from "../../backup/repository/verification.ts";
 import { reachOf, type RestorableWindow, scanRuns, windowsOf } from "../../backup/repository/windows.ts";
-import { StoreError } from "../../backup/store/object-store.ts";
+import { StoreError, unlessPermanent } from "../../backup/store/object-store.ts";
 import { messageOf } from "../../base/errors.ts";
 import type { KeyValueHash } from "../../mvcc/hash.ts";
 import { DiskError } from "../../platform/disk.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { tryRemoveAsync } from "../../platform/try-remove.ts";
 import { BrokenChainError, missingEntries } from "./broken-chain.ts";
+import { findHead } from "../../backup/repository/segment-listing.ts";
 import { differsFromRecord, openBase, readRecord } from "./open-base.ts";
 import { MismatchError, type Replay } from "./replay.ts";
 import { readChain } from "./segment-chain.ts";
@@ -26,6 +29,9 @@ export interface VerifiedWindow {
   readonly hashesCompared: number;
   /** The newest matched hash. Later revisions were checked only by their number. */
   readonly lastHash: KeyValueHash;
+  readonly compared: Point;
+  /** To download and open the first base, and to replay the changes after the last one. */
+  readonly restoreMs: number;
 }
 
 export interface TimelineVerification {
@@ -34,6 +40,7 @@ export interface TimelineVerification {
   readonly problems: readonly string[];
   /** For the problems that the members cannot see in the listing. */
   readonly notes: readonly Note[];
+  readonly range?: VerifiedRange | undefined;
 }
 
 export interface VerifyOptions {
@@ -52,12 +59,21 @@ export async function verifyTimeline(
 ): Promise<TimelineVerification> {
   const { store } = repository;
   const { timeline } = summary;
-  const bases = summary.bases.slice(isNewestOnly ? -2 : 0);
+  // A replay from a disputed base proves nothing.
+  const before = summary.bases.slice(0, -1).findLastIndex(({ isDisputed }) => isDisputed !== true);
+  const bases = summary.bases.slice(isNewestOnly ? (before < 0 ? -2 : before) : 0);
   const lostBases = summary.lostBases.filter(({ index }) => !isNewestOnly || index >= (bases.at(0)?.index ?? 0));
   const problems = lostBases.map(({ key }) => `${store.url}/${key} is missing`);
   const windows: VerifiedWindow[] = [];
   const notes: Note[] = [];
   if (bases.length === 0) return { timeline: timeline.id, windows, problems, notes };
+  const replayedIndex = (await readVerification(store, timeline.id).catch(unlessPermanent))?.range?.endIndex ?? 0;
+  const last = replayedIndex > summary.last.index ? await findHead(store, timeline.id) : summary.last;
+  if (replayedIndex > Math.max(last?.index ?? 0, summary.last.index)) {
+    const lost = { first: summary.last.index + 1, last: replayedIndex };
+    if (!(await isCoveredByLaterTimeline(repository, summary, lost)))
+      problems.push(missingEntries(store, timeline.id, lost.first, lost.last));
+  }
   const runs = await scanRuns(store, timeline.id, bases[0].index + 1);
   const listed = windowsOf(timeline, bases, runs);
   for (const [at, window] of listed.entries()) {
@@ -76,8 +92,13 @@ export async function verifyTimeline(
     // The segments may end just before a window's last base.
     for (let rest = window.bases; rest.length > 0;) {
       const to = reachOf(rest[0], runs);
-      const part = { ...window, from: pointOf(rest[0]), to, bases: rest.filter(({ index }) => index <= to.index) };
-      rest = rest.slice(part.bases.length);
+      const reached = rest.filter(({ index }) => index <= to.index);
+      const start = Math.max(
+        0,
+        reached.findIndex(({ isDisputed }) => isDisputed !== true),
+      );
+      const part = { ...window, from: pointOf(reached[start]), to, bases: reached.slice(start) };
+      rest = rest.slice(reached.length);
       try {
         windows.push(await verifyWindow(platform, repository, part, path, (note) => notes.push(note)));
       } catch (error) {
@@ -88,9 +109,15 @@ export async function verifyTimeline(
       }
     }
   }
-  for (const note of summary.notes)
-    if (note.kind === "mismatch") problems.push(describeMismatch(store, timeline.id, note));
-  return { timeline: timeline.id, windows, problems, notes };
+  problems.push(...openMismatches(summary).map((note) => describeMismatch(timeline.id, note)));
+  const newest = windows.at(-1);
+  const range = newest && {
+    fromRevision: windows[0].from.revision,
+    compared: newest.compared,
+    endIndex: newest.to.index,
+    restoreMs: newest.restoreMs,
+  };
+  return { timeline: timeline.id, windows, problems, notes, range };
 }
 
 /** Restores a saved snapshot, and compares its HashKV with its metadata. */
@@ -121,11 +148,15 @@ async function verifyWindow(
 ): Promise<VerifiedWindow> {
   const bases = 1 + later.length;
   const { store } = repository;
-  const { replay, record, recordProblem } = await openBase(platform, repository, first, {
-    timeline,
-    path,
-    checksHashes: true,
-  });
+  const { clock } = platform;
+  const noteDamage = ({ index, timeMs }: Base, error: unknown): never => {
+    if (error instanceof DamageError) addNote({ kind: "damaged", index, timeMs });
+    throw error;
+  };
+  const startedMs = clock.monotonic();
+  const opening = openBase(platform, repository, first, { timeline, path, checksHashes: true });
+  const { replay, record, recordProblem } = await opening.catch((error: unknown) => noteDamage(first, error));
+  const openMs = clock.monotonic() - startedMs;
   let confirmed = first;
   try {
     if (replay.point.index !== first.index)
@@ -134,13 +165,17 @@ async function verifyWindow(
       );
     if (record !== undefined && recordProblem !== undefined) throw new Error(recordProblem);
     const hashes = [await compareWithBase(repository, replay, first, record)];
+    let replayFromMs = clock.monotonic();
     const checkBase = async (base: Base): Promise<void> => {
       const facts = await readRecord(repository, timeline, base);
       // Its record is lost or still being uploaded. The replay makes this base redundant.
       if (facts === undefined) return;
-      if (!(await isBaseIntact(store, base.key, facts))) throw differsFromRecord(`${store.url}/${base.key}`);
+      if (!(await isBaseIntact(store, base.key, facts)))
+        noteDamage(base, differsFromRecord(`${store.url}/${base.key}`));
+      // A restore replays past it.
+      if (base.isDisputed === true) return;
       hashes.push(await compareWithBase(repository, replay, base, facts));
-      confirmed = base;
+      [confirmed, replayFromMs] = [base, clock.monotonic()];
     };
     let segments = 0;
     for await (const link of readChain(repository, { timeline, from, toIndex: to.index, isStrict: true })) {
@@ -152,9 +187,13 @@ async function verifyWindow(
       segments++;
     }
     for (const base of later) await checkBase(base);
+    const restoreMs = Math.ceil(openMs + clock.monotonic() - replayFromMs);
     replay.checkRecordedHash();
     const all = [...hashes, ...replay.checkedHashes].sort((a, b) => a.revision - b.revision);
-    return { from, to: replay.point, bases, segments, hashesCompared: all.length, lastHash: all[all.length - 1] };
+    const { point, checkedPoint = confirmed } = replay;
+    const compared = pointOf(checkedPoint.revision > confirmed.revision ? checkedPoint : confirmed);
+    const lastHash = all[all.length - 1];
+    return { from, to: point, bases, segments, hashesCompared: all.length, lastHash, compared, restoreMs };
   } catch (error) {
     if (error instanceof MismatchError)
       addNote({ kind: "mismatch", index: confirmed.index, laterIndex: replay.point.index });

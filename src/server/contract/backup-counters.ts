@@ -1,7 +1,16 @@
 /** Backup metrics of a member. Times are milliseconds since 1970; 0 means never. */
+import type { SummaryPoint, Verdict } from "../../base/backup-summary.ts";
+
 export interface BackupCounters {
   readonly scheduled: ScheduledBackupCounters | undefined;
   readonly continuous: ContinuousBackupCounters | undefined;
+}
+
+export interface JudgedBackup {
+  /** Of the latest state; undefined if there is no backup. */
+  readonly verdict: Verdict | undefined;
+  /** The newest good point. */
+  readonly good: SummaryPoint | undefined;
 }
 
 interface WindowEnd {
@@ -16,9 +25,9 @@ interface WindowEnd {
  * - `recipients`: no base and its later segments are all encrypted to the current age recipients.
  * - `damaged`: every base is lost or corrupt, or entries after the newest one are.
  * - `other-cluster`: the repository also holds another cluster, so a restore needs `--timeline`.
- * - `mismatch`: a replay differs from the state that a member recorded.
+ * - `mismatch`: a replay or a base differs from the state that a member recorded, or this member's revisions from the timeline's.
  * - `unreadable`: the store denies the uploader a read of the newest base, or of a segment after it.
- * - `disputed`: the members' hashes differed, and no majority confirmed the newest base.
+ * - `disputed`: the members' hashes differed, and no majority confirmed the newest base or a backup follower's member.
  */
 export const backupProblems = [
   "no-base",
@@ -37,7 +46,7 @@ export interface TakenBase {
   readonly revision: number;
   readonly size: number;
   readonly recipients: readonly string[];
-  /** Absent if the uploader runs release 0.4. */
+  /** The base is bad, for any reason. */
   readonly isDisputed?: boolean;
 }
 
@@ -54,7 +63,12 @@ export interface ContinuousBackupCounters extends WriterCounters {
   readonly window: { readonly from: WindowEnd; readonly to: WindowEnd } | undefined;
   readonly problems: readonly BackupProblem[];
   readonly lastBaseAt: number;
-  readonly verification: { readonly attemptedMs: number; readonly succeededMs: number };
+  readonly judged: JudgedBackup;
+  readonly verification: {
+    readonly attemptedMs: number;
+    readonly succeededMs: number;
+    readonly range?: { readonly restoreMs: number } | undefined;
+  };
   /** A replay is due, but does not fit the memory limit. */
   readonly isVerificationPostponed: boolean;
   readonly totals: {
@@ -66,6 +80,7 @@ export interface ContinuousBackupCounters extends WriterCounters {
 
 export interface ScheduledBackupCounters extends WriterCounters {
   readonly isRunning: boolean;
+  readonly judged: JudgedBackup;
   readonly nextAt: number;
   readonly lastSuccessAt: number;
   readonly lastDurationMs: number;

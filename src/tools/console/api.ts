@@ -1,4 +1,5 @@
 /** The JSON API between the console's page and its server. It is private to them, and changes with both. */
+import type { BackupSummary } from "../../base/backup-summary.ts";
 import type { LimitsReport } from "../diagnosis/quota-types.ts";
 import type {
   Diagnosis,
@@ -324,4 +325,5 @@ export interface BackupStatus {
     | undefined;
   /** Undefined unless a member has a backup schedule. */
   readonly lastSnapshotAt: number | undefined;
+  readonly summaries: readonly BackupSummary[];
 }

@@ -1,5 +1,5 @@
 /** Runs every check on an observation. */
-import { type BackupOptions, checkBackups } from "./checks/backups.ts";
+import { type BackupOptions, backupSummaries, checkBackups } from "./checks/backups.ts";
 import { checkBrokenLinks } from "./checks/broken-links.ts";
 import { type CertificateOptions, checkCertificateFiles, checkCertificates } from "./checks/certificates.ts";
 import { checkClientBudget } from "./checks/client-budget.ts";
@@ -92,6 +92,7 @@ export function diagnose(observation: Observation, options: CheckOptions = {}): 
     members: observation.members.map((member) => summarize(member, observation)),
     findings: findings.sort((one, other) => ranks[one.severity] - ranks[other.severity]),
     comparedRevision: options.consistency?.comparedRevision,
+    backups: backupSummaries(observation, options),
     limitations: [
       ...limitationsOf(observation),
       ...settingsLimitations(observation),

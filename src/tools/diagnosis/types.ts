@@ -2,6 +2,7 @@
  * What the diagnosis library returns. Everything is plain JSON: sizes are bytes, instants are milliseconds since 1970, and IDs
  * are hexadecimal. Names, prefixes, user agents and errors are printable: control characters and invalid UTF-8 are escaped.
  */
+import type { BackupSummary } from "../../base/backup-summary.ts";
 
 export type Severity = "critical" | "warning" | "info";
 
@@ -81,6 +82,8 @@ export interface Diagnosis {
   readonly findings: readonly Finding[];
   /** The revision up to which the hashes of all responding voters were compared. */
   readonly comparedRevision?: number | undefined;
+  /** Of the repository that the user has named, or else as the members report them. */
+  readonly backups: readonly BackupSummary[];
   /** What could not be checked, and why. */
   readonly limitations: readonly string[];
 }

@@ -1,10 +1,12 @@
 /** Rebuilds a backup into a database file that keeps all its revisions. One such file exists at a time. */
-import { describeDispute } from "../../backup/catalog.ts";
+import { refusalOf } from "../../backup/judgement/refusal.ts";
 import type { Repository } from "../../backup/repository/repository.ts";
 import type { SortSpace } from "../../offline/inspect/key-sorter.ts";
 import { materialize } from "../../offline/restore/materialize.ts";
 import { openBase } from "../../offline/restore/open-base.ts";
 import { planRestore, type RestorePlan } from "../../offline/restore/restore-plan.ts";
+import { isSelected } from "../../offline/restore/select-base.ts";
+import { judgeSnapshot, listSavedSnapshots } from "../../offline/restore/select-snapshot.ts";
 import { isVolumeFull } from "../../platform/file-error.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { tryRemoveAsync } from "../../platform/try-remove.ts";
@@ -40,17 +42,23 @@ export class BackupDatabase {
     const { platform, repository, path, report } = this.#options;
     if (summary !== undefined) {
       const target = { kind: "revision", revision } as const;
-      const plan = await planRestore({ ...repository, timeline: summary.timeline.id }, target);
-      if (plan.base.isDisputed === true) report(`Warning: ${describeDispute(plan.base.key)}`);
+      const plan = await planRestore({ ...repository, timeline: summary.timeline.id }, target, "nearest");
+      if (plan.judgement.verdict === "bad") report(`Warning: ${plan.judgement.reason}`);
       return this.openPlan(plan, source);
+    }
+    const { judgement } = await judgeSnapshot(repository.store, await listSavedSnapshots(repository.store), snapshot);
+    // The caller compares a backup with the cluster, which shows on which side of a restore it lies.
+    if (judgement.cause === "disputed" || judgement.cause === "mismatch") {
+      const choice = { description: "this snapshot anyway", flags: { base: snapshot.key } };
+      if (!isSelected(repository, snapshot)) throw refusalOf(`revision ${revision}`, judgement, [choice]);
+      report(`Warning: ${judgement.reason}`);
     }
     // A plan for the revision might select another backup that has the same number.
     return this.#load(source, revision, async () => {
       const options = { timeline: undefined, path, keepHistory: true };
-      const { replay, record, recordProblem } = await openBase(platform, repository, snapshot, options);
+      const { replay, recordProblem } = await openBase(platform, repository, snapshot, options);
       try {
         if (recordProblem !== undefined) report(`${recordProblem}; the snapshot's own SHA-256 is correct`);
-        if (record?.disputed === true) report(`Warning: ${describeDispute(snapshot.key)}`);
         await replay.finish();
       } finally {
         await replay.close();

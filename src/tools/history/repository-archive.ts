@@ -91,7 +91,7 @@ export class RepositoryArchive implements Archive {
    */
   async historyAtTime(timeMs: number): Promise<History> {
     const { repository, cluster, report } = this.#options;
-    const plan = await planRestore(repository, { kind: "time", timeMs });
+    const plan = await planRestore(repository, { kind: "time", timeMs }, "nearest");
     if (!this.#isOwn(plan)) throw this.#foreignClusterError([plan.clusterId]);
     for (const warning of plan.warnings) report(`Warning: ${warning}`);
     if (plan.revision === undefined) throw new Error("the repository is encrypted; pass --identity-file");

@@ -6,6 +6,7 @@ import type { Disk } from "../../platform/disk.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { materialize } from "../../offline/restore/materialize.ts";
 import { planRestore } from "../../offline/restore/restore-plan.ts";
+import { requireSelected } from "../../offline/restore/select-base.ts";
 import type { FetchedSource } from "./open-sources.ts";
 
 /** A directory with only snapshots is read in place instead. */
@@ -24,6 +25,7 @@ export async function fetchRepository(
   const { store } = repository;
   try {
     const plan = await planRestore(repository, { kind: "latest" });
+    requireSelected(repository, plan.base);
     for (const warning of plan.warnings) onProgress(`warning: ${warning}`);
     onProgress(`reading ${store.url} up to revision ${plan.end.revision}`);
     const path = join(directory, "backup.db");

@@ -1,12 +1,12 @@
 /** Makes local, readable copies of remote sources, backup repositories and encrypted or compressed backups. */
-import { basename, join } from "node:path";
+import { join } from "node:path";
 import { messageOf } from "../../base/errors.ts";
-import { describeDispute, recordOfFile } from "../../backup/catalog.ts";
 import { decryptFile } from "../../backup/encrypt.ts";
 import { formatOfPath, type GivenFile } from "../../offline/unpack/file-format.ts";
-import { type Disk, DiskError } from "../../platform/disk.ts";
+import type { Disk } from "../../platform/disk.ts";
 import { copyRemote, type RemoteDisk } from "./copy-remote.ts";
-import { type FetchedSource, newestBackup } from "./open-sources.ts";
+import type { FetchedSource } from "./open-sources.ts";
+import { selectBackup } from "./select-backup.ts";
 import { isDiskDescriptor } from "./disk-descriptor.ts";
 import { isRepository } from "./fetch-repository.ts";
 import type { SshOptions } from "./ssh-options.ts";
@@ -22,6 +22,8 @@ export interface FetchContext {
   /** Returns the latest state of a backup repository as a database in `directory`. */
   readonly fetchRepository: (url: string, directory: string) => Promise<FetchedSource>;
   readonly onProgress: (step: string) => void;
+  /** `--base`. */
+  readonly base?: string | undefined;
 }
 
 /**
@@ -63,34 +65,23 @@ async function fetchDisk({ workspace, onProgress }: FetchContext, disk: RemoteDi
   };
 }
 
-/** An unreadable record must not prevent a recovery. */
-function isDisputedFile(disk: Disk, path: string): boolean {
-  try {
-    return recordOfFile(disk, path)?.disputed === true;
-  } catch (error) {
-    if (error instanceof DiskError) return false;
-    throw error;
-  }
-}
+type DecodeContext = Pick<FetchContext, "disk" | "workspace" | "identities" | "onProgress" | "base">;
 
-type DecodeContext = Pick<FetchContext, "disk" | "workspace" | "identities" | "onProgress">;
-
-/** Decrypts and unpacks a backup, or the newest backup of a directory. Undefined if neither is needed. */
+/** Decrypts and unpacks a backup, or the newest backup of a directory. Undefined if neither is needed, and `--base` names none. @throws {Refusal} */
 export async function decodeBackup(
   context: DecodeContext,
   { path, prefix }: Pick<FetchedSource, "path"> & Partial<FetchedSource>,
 ): Promise<FetchedSource | undefined> {
   const { disk } = context;
   if (!disk.exists(path) || disk.exists(join(path, "member"))) return undefined;
-  const backup = disk.stat(path).isDirectory
-    ? newestBackup(disk, path)
-    : { path, clusterId: undefined, warning: undefined };
-  if (backup?.warning !== undefined) context.onProgress(`warning: ${backup.warning}`);
-  if (backup !== undefined && isDisputedFile(disk, backup.path))
-    context.onProgress(`warning: ${describeDispute(basename(backup.path))}`);
-  const format = backup && formatOfPath(disk, backup.path);
-  if (backup === undefined || format === undefined) return undefined;
+  const backup = selectBackup(disk, path, context.base);
+  if (backup === undefined) return undefined;
+  for (const warning of backup.warnings) context.onProgress(`warning: ${warning}`);
+  const format = formatOfPath(disk, backup.path);
+  if (format === undefined && !backup.isNamed) return undefined;
   const name = prefix === undefined ? backup.path : backup.path.replace(prefix.local, prefix.original);
+  if (format === undefined)
+    return { path: backup.path, prefix: { local: backup.path, original: name }, clusterId: backup.clusterId };
   const isDecrypted = format === "age";
   const decrypted = isDecrypted ? await decrypt(context, backup.path, name) : backup.path;
   const isPlain = formatOfPath(disk, decrypted) === undefined;

@@ -6,6 +6,7 @@ import { Code } from "../../../wire/errors.ts";
 import { openContext, request } from "../../etcdctl/connect.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
+import { badBackup, badBackupExitCode } from "./bad-backup.ts";
 
 /** A large database takes minutes, so the default of `--command-timeout` applies only to the connection. */
 const defaultTimeoutMs = 3_600_000;
@@ -17,7 +18,7 @@ export const baseCommand: Command = {
     "Asks the member that uploads the continuous backup to reread its age recipients, upload a base and read it back. " +
     "Any member passes the request on, and if the endpoint is upstream etcd, the other members are asked. The command waits for an hour, unless --command-timeout is given.",
   example: "quorate backup base --endpoints https://10.0.0.1:2379",
-  exitCodes: { 1: "No base was taken." },
+  exitCodes: { 1: "No base was taken.", [badBackupExitCode]: "The base was uploaded, but is bad." },
   run: takeBase,
 };
 
@@ -61,13 +62,14 @@ async function takeBase(invocation: Invocation): Promise<void> {
   });
   const { url, timeline, recipients, isDisputed, ...numbers } = await request(taking);
   const [revision, size] = [Number(numbers.revision), Number(numbers.size)];
-  if (flags.text("write-out") === "json")
-    return terminal.output.write(
-      `${JSON.stringify({ url, timeline, revision, size, recipients, ...(isDisputed && { isDisputed }) })}\n`,
-    );
   const encryption = recipients.length === 0 ? "not encrypted" : `encrypted to ${recipients.join(", ")}`;
-  terminal.output.write(`Uploaded ${url} (revision ${revision}, ${humanSize(size)}, ${encryption})\n`);
-  if (isDisputed) terminal.output.write("Disputed: the members' hashes differed, so this base may be corrupt\n");
+  terminal.output.write(
+    flags.text("write-out") === "json"
+      ? `${JSON.stringify({ url, timeline, revision, size, recipients, ...(isDisputed && { isDisputed }) })}\n`
+      : `Uploaded ${url} (revision ${revision}, ${humanSize(size)}, ${encryption})\n`,
+  );
+  if (isDisputed)
+    throw badBackup(["this base differs from a peer or an earlier base, and may be corrupt; see quorate backup list"]);
 }
 
 function isUpstream(error: unknown): boolean {

@@ -6,12 +6,14 @@ import { badArguments } from "../../shared/failure.ts";
 import { humanSize } from "../../../base/human-size.ts";
 import { NodeClock } from "../../../platform/node/clock.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
+import { describeJudgement } from "../../../backup/judgement/refusal.ts";
 import type { SavedBackup } from "../../../backup/snapshot-pipeline.ts";
 import type { ObjectStore } from "../../../backup/store/object-store.ts";
 import { httpGetter } from "../endpoint-http.ts";
 import { wantsJson } from "../output-format.ts";
 import { scanUpstreamFlag } from "../scan-flag.ts";
 import { adoptCommand } from "./adopt-command.ts";
+import { badBackup, badBackupExitCode } from "./bad-backup.ts";
 import { baseCommand } from "./base-command.ts";
 import { saveFittest } from "./choose-source.ts";
 import { encryptCommand } from "./encrypt-command.ts";
@@ -34,11 +36,11 @@ export const backupCommand: Command = {
       description:
         "Of several endpoints, a healthy voter is chosen, preferably a follower. " +
         "The file gets its final name only after the HashKV of the restored copy has matched the member's, and has been " +
-        "compared with its peers'. Older backups are removed only then. If a peer's hash differs and none has a majority, " +
-        "the retention limits are not applied. A backup that was not compared with a peer replaces the newest one that was only for lack of space. " +
+        "compared with its peers', and its rows with those of the previous backup. Older backups are removed only then. If a peer's hash differs and none has a majority, " +
+        "the retention limits are not applied. A backup that was not compared with a peer never replaces the newest one that was. " +
         "Upstream etcd members above 32 MiB are compared only by the hashes of their compactions.",
       example: "quorate backup save --endpoints https://10.0.0.1:2379 --dir /var/backups/etcd --keep 24",
-      exitCodes: { 1: "No verified backup was saved." },
+      exitCodes: { 1: "No backup was saved.", [badBackupExitCode]: "The backup was saved, but is bad." },
       ignoresOtherFormats: true,
       showsProgress: "always",
       flags: [
@@ -115,11 +117,20 @@ async function save(invocation: Invocation): Promise<void> {
   const saveLocally = (path: string): Promise<SavedBackup & Coverage> =>
     recipients.length === 0 ? saveTo(path) : withScratch(scratchDir, (plain) => saveTo(path, undefined, plain));
   const saved = await (location.kind === "s3" ? upload() : saveLocally(location.path));
-  const { name, facts, removed, wasCompared, isDisputed, comparedRevision } = saved;
+  const { name, facts, removed, wasCompared, isDisputed, comparedRevision, judgement } = saved;
+  const { verdict, reason } = judgement;
+  const optional = { ...(!wasCompared && { wasCompared }), ...(isDisputed && { isDisputed }) };
   if (wantsJson(flags))
-    return terminal.output.write(
-      `${JSON.stringify({ name, ...facts, removed, comparedRevision, ...(!wasCompared && { wasCompared }), ...(isDisputed && { isDisputed }) })}\n`,
+    terminal.output.write(
+      `${JSON.stringify({ name, ...facts, removed, comparedRevision, ...optional, verdict, reason })}\n`,
     );
+  else printSaved(saved, invocation);
+  if (verdict === "bad") throw badBackup([reason]);
+}
+
+function printSaved(saved: SavedBackup & Coverage, { terminal }: Invocation): void {
+  const { name, facts, removed, isDisputed, judgement } = saved;
+  const { recipients } = facts;
   const encrypted = recipients.length === 0 ? "not encrypted" : `encrypted to ${recipients.length} recipient(s)`;
   terminal.output.write(`Saved ${name} (${humanSize(facts.size)}, ${encrypted})\n`);
   for (const line of verificationLines(saved)) terminal.output.write(`${line}\n`);
@@ -128,11 +139,13 @@ async function save(invocation: Invocation): Promise<void> {
     terminal.output.write(
       `The difference was found at revision ${facts.disputedSince}; only a later comparison ends the dispute\n`,
     );
+  terminal.output.write(`Verdict: ${describeJudgement(judgement)}\n`);
   for (const old of removed) terminal.output.write(`Removed ${old}\n`);
 }
 
 function verificationLines({
   facts,
+  judgement,
   wasCompared,
   comparedRevision,
   omitsSource,
@@ -141,7 +154,7 @@ function verificationLines({
   const otherwise = omitsSource
     ? "and the file has the member's checksum"
     : "but compactions prevented a comparison with the member";
-  const isVerified = facts.uncompared !== true && facts.unconfirmed !== true && facts.disputed !== true;
+  const isVerified = judgement.verdict === "good";
   const lines = [
     `${isVerified ? "Verified" : "Restorable"}: a restored copy has HashKV ${facts.hash} at revision ${facts.revision}, ${wasCompared ? "matching the member" : otherwise}`,
   ];

@@ -1,6 +1,7 @@
 /** `quorate backup list`: the snapshots and the restorable windows of a repository. */
-import { isatty } from "node:tty";
 import type { Backup, BackupMetadata } from "../../../backup/catalog.ts";
+import { judgeBackup } from "../../../backup/judgement/evidence.ts";
+import type { Judgement } from "../../../backup/judgement/judge.ts";
 import { describePoint, formatTime, type Point } from "../../../backup/repository/repository.ts";
 import { listAllSnapshots } from "../../../backup/repository/snapshots.ts";
 import { relate } from "../../../backup/repository/lineage.ts";
@@ -15,14 +16,17 @@ import type { Note } from "../../../backup/repository/keys.ts";
 import { readVerification, type Verification } from "../../../backup/repository/verification.ts";
 import { sampleWindows, scanWindows, type Windows } from "../../../backup/repository/windows.ts";
 import type { ObjectStore } from "../../../backup/store/object-store.ts";
+import { summaryRows } from "../../../base/backup-summary.ts";
 import { humanSize } from "../../../base/human-size.ts";
 import { printableText } from "../../../base/printable-text.ts";
+import { readBackupStatus } from "../../../offline/restore/backup-status.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
 import { ConsoleLogger } from "../../shared/console-logger.ts";
 import { badArguments } from "../../shared/failure.ts";
 import { renderTable } from "../../shared/text-table.ts";
 import { columns } from "../columns.ts";
+import { namedCluster } from "./named-cluster.ts";
 import { s3Flags, withRepository } from "./repository-flags.ts";
 
 export const directoryFlag = {
@@ -37,7 +41,8 @@ export const listCommand: Command = {
   name: "list",
   summary: "Lists the snapshots and the restorable windows of a repository, and how they were checked",
   description:
-    "Shows when each snapshot passed its test restore, and on a terminal or in a table whether it was compared with the member's peers. " +
+    "Begins with the newest good point, the verdict on the latest state, the lag behind the cluster if endpoints are given, and the last verification. " +
+    "Shows each snapshot's verdict, when it passed its test restore, and whether it was compared with the member's peers. " +
     "Shows each timeline with its parent, its windows and its last write. In a long timeline, it checks the first " +
     "segments and those around the gaps that members have recorded; --scan lists all of them.",
   example: "quorate backup list --dir s3://backups/production",
@@ -49,7 +54,6 @@ export const listCommand: Command = {
   requiredFlags: ["dir"],
   formats: ["simple", "json", "table"],
   exitCodes: { 1: "The repository could not be read." },
-  isOffline: true,
   run: list,
 };
 
@@ -60,28 +64,48 @@ interface ListedTimeline extends TimelineSummary, Windows {
   readonly supersededBy: string | undefined;
 }
 
-async function list({ args, flags, terminal }: Invocation): Promise<void> {
+type ListedBackup = Backup & Pick<Judgement, "verdict" | "reason">;
+
+async function list(invocation: Invocation): Promise<void> {
+  const { args, flags, terminal } = invocation;
   if (args.length > 0) throw badArguments("backup list takes no arguments");
   const format = flags.text("write-out");
   const disk = new NodeDisk(new ConsoleLogger(terminal.error, "backup/list-command.ts"));
-  const [backups, timelines] = await withRepository(
-    flags.text("dir"),
-    flags,
-    { disk },
-    async ({ store }) => [await listAllSnapshots(store), await readTimelines(store, flags.bool("scan"))] as const,
-  );
+  const { all, timelines, status } = await withRepository(flags.text("dir"), flags, { disk }, async ({ store }) => {
+    const cluster = format === "json" ? undefined : await namedCluster(invocation);
+    const [all, timelines] = [await listAllSnapshots(store), await readTimelines(store, flags.bool("scan"))];
+    const isOwn = [...all, ...timelines.map(({ timeline }) => timeline)].some(
+      (each) => each.clusterId === cluster?.clusterId,
+    );
+    const { clusterId, revision } = (isOwn ? cluster : undefined) ?? {};
+    return {
+      all,
+      timelines,
+      status: await readBackupStatus(store, { clusterId, revision, nowMs: Date.now(), readsBack: false }),
+    };
+  });
+  const judgements = new Map(status.snapshots.map(({ snapshot, judgement }) => [snapshot.key, judgement]));
+  const backups = all.map((backup): ListedBackup => {
+    const { verdict, reason } = judgements.get(backup.name) ?? judgeBackup(backup, all);
+    return { ...backup, verdict, reason };
+  });
   const { output } = terminal;
-  if (format === "json") output.write(`${JSON.stringify([...timelines.map(timelineJson), ...backups])}\n`);
-  else if (format === "table") {
+  if (format === "json") return output.write(`${JSON.stringify([...timelines.map(timelineJson), ...backups])}\n`);
+  output.write(
+    `${summaryRows(status)
+      .map(([label, text]) => `${label}: ${printableText(text)}\n`)
+      .join("")}\n`,
+  );
+  if (format === "table") {
     if (backups.length > 0 || timelines.length === 0) output.write(renderTable(headings, backups.map(tableRow)));
     if (timelines.length > 0)
       output.write(
         renderTable(["timeline", "cluster", "from", "to", "bases", "test restore"], timelines.flatMap(windowRows)),
       );
   } else {
-    if (!isatty(1)) for (const backup of backups) output.write(`${rowOf(backup).join(", ")}\n`);
-    else output.write(columns([headings.map((name) => name.toUpperCase()), ...backups.map(tableRow)], headings.length));
-    for (const timeline of timelines) output.write(timelineText(timeline, isatty(1) ? "test restore" : "verified"));
+    if (backups.length > 0)
+      output.write(columns([headings.map((name) => name.toUpperCase()), ...backups.map(tableRow)], headings.length));
+    for (const timeline of timelines) output.write(timelineText(timeline));
   }
 }
 
@@ -103,13 +127,12 @@ async function readTimelines(store: ObjectStore, isScan: boolean): Promise<Liste
 }
 
 /** A test restore alone does not verify a snapshot, so the comparison has its own column. */
-const headings = ["name", "revision", "size", "encrypted", "test restore", "compared with peers"];
+const headings = ["name", "revision", "size", "encrypted", "test restore", "compared with peers", "verdict"];
 
-function tableRow(backup: Backup): string[] {
-  const { facts } = backup;
-  return [...rowOf(backup).slice(0, -1), facts?.verifiedAt ?? "never", comparisonText(facts)].map((cell) =>
-    printableText(cell),
-  );
+function tableRow({ name, facts, verdict }: ListedBackup): string[] {
+  const recorded = facts === undefined ? ["", ""] : [String(facts.revision), humanSize(facts.size)];
+  const checks = [facts?.verifiedAt ?? "never", comparisonText(facts), verdict];
+  return [name, ...recorded, String(isEncryptedName(name)), ...checks].map((cell) => printableText(cell));
 }
 
 function comparisonText(facts: BackupMetadata | undefined): string {
@@ -117,14 +140,6 @@ function comparisonText(facts: BackupMetadata | undefined): string {
   if (facts.disputed === true) return "DISPUTED";
   if (facts.uncompared !== true) return facts.peerUrls?.length === 1 ? "no peers" : "yes";
   return facts.comparedRevision === undefined ? "no" : `up to revision ${facts.comparedRevision}`;
-}
-
-/** Programs read these fields. */
-function rowOf({ name, facts }: Backup): string[] {
-  if (facts === undefined) return [name, "", "", String(isEncryptedName(name)), "never"];
-  const { revision, size, verifiedAt, disputed } = facts;
-  const verified = disputed === true ? `${verifiedAt} (DISPUTED)` : verifiedAt;
-  return [name, String(revision), humanSize(size), String(isEncryptedName(name)), verified];
 }
 
 function verifiedText({ attemptedMs, succeededMs }: Verification): string {
@@ -143,8 +158,7 @@ function windowRows({ timeline: { id, clusterId }, windows, verification, bases:
   ]);
 }
 
-/** @param label - of the last replay. Programs read `verified`. */
-function timelineText(listed: ListedTimeline, label: string): string {
+function timelineText(listed: ListedTimeline): string {
   const { timeline, windows, isComplete, verification, supersededBy } = listed;
   const encrypted = { none: "", mixed: ", partly in plain text", bases: ", encrypted bases", all: ", encrypted" }[
     listed.encryption
@@ -154,7 +168,7 @@ function timelineText(listed: ListedTimeline, label: string): string {
   });
   const body = ranges.join("  gap: changes are missing\n") || "  not restorable: it has no base\n";
   const lines = [
-    `${label}: ${verifiedText(verification)}`,
+    `test restore: ${verifiedText(verification)}`,
     ...listed.notes.flatMap(noteText),
     ...listed.bases.flatMap((base) => (base.isDisputed === true ? `DISPUTED: the base at ${describePoint(base)}` : [])),
     `last write: ${describeLastWrite(listed)}`,
@@ -166,6 +180,7 @@ function timelineText(listed: ListedTimeline, label: string): string {
 
 function noteText(note: Note): string[] {
   if (note.kind === "gap") return [`found missing or corrupt: entries ${note.first} to ${note.index}`];
+  if (note.kind === "damaged") return [`found corrupt: the base at index ${note.index}`];
   return note.kind === "mismatch" ? [`MISMATCH after the base at index ${note.index}; see quorate backup verify`] : [];
 }
 

@@ -119,6 +119,7 @@ export class BackupComparison {
       isDisputed,
       isInconclusive: isInterrupted ? !later.some(hasPeer) : count > 0 && results.length === 0,
       isCompared: count === 0 || current !== undefined,
+      isWitnessed: current !== undefined,
       comparedRevision: this.coverage.comparedRevision,
     };
   }

@@ -84,6 +84,13 @@ export const timelineFlag: FlagSpec = {
   usage: "use only this timeline, by ID or number",
 };
 
+export const baseFlag: FlagSpec = {
+  name: "base",
+  type: "string",
+  initial: "",
+  usage: "use the base or snapshot with this name, even if it is bad",
+};
+
 export const repositoryFlags: readonly FlagSpec[] = [
   {
     name: "identity-file",
@@ -142,7 +149,7 @@ export async function openRepository(
   const [clock, random] = [new NodeClock(), new NodeRandom()];
   const opened = await openStore({ disk, clock, random, log: mute }, location, true);
   const store = retryingStore(opened, { clock, random, onRetry: retryPrinter(clock) });
-  return { store, identities, timeline: given("timeline") || undefined };
+  return { store, identities, timeline: given("timeline") || undefined, base: given("base") || undefined };
 }
 
 /** Prints the first retry, and then one every few seconds, however many requests fail. */

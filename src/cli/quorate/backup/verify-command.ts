@@ -9,12 +9,17 @@ import { withCleanup } from "../../shared/clean-up.ts";
 import { ConsoleLogger } from "../../shared/console-logger.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
 import type { VerifyOutput } from "../../../backup/backup-tool.ts";
-import { describeDispute, recordOfFile, writeMetadata } from "../../../backup/catalog.ts";
+import { recordOfFile, writeMetadata } from "../../../backup/catalog.ts";
+import { judgeFile } from "../../../backup/judgement/evidence.ts";
+import { isContradicted, type Judgement } from "../../../backup/judgement/judge.ts";
 import { getMetadata } from "../../../backup/repository/snapshots.ts";
+import { unlessPermanent } from "../../../backup/store/object-store.ts";
 import { writeChunks } from "../../../backup/store/transfer.ts";
 import { drill, drillInPlace } from "../../../offline/restore/drill.ts";
+import { judgeSnapshot, listSavedSnapshots } from "../../../offline/restore/select-snapshot.ts";
 import { formatOfPath } from "../../../offline/unpack/file-format.ts";
 import { decryptFile } from "../../../backup/encrypt.ts";
+import { badBackup, badBackupExitCode } from "./bad-backup.ts";
 import { directoryFlag } from "./list-command.ts";
 import { readLines } from "./recipients.ts";
 import { locationOf, repositoryFlags, splitObjectUrl, withRepository } from "./repository-flags.ts";
@@ -29,7 +34,10 @@ export const verifyCommand: Command = {
     "where the members read it for their metrics.",
   example: `quorate backup verify snapshot.db
     quorate backup verify s3://backups/production --identity-file key.txt --newest`,
-  exitCodes: { 1: "The backup could not be read, does not restore, or differs from its record." },
+  exitCodes: {
+    1: "The backup could not be read, does not restore, or differs from its record.",
+    [badBackupExitCode]: "It restores, but is bad.",
+  },
   ignoresOtherFormats: true,
   isOffline: true,
   completes: "file",
@@ -75,7 +83,10 @@ async function verify(invocation: Invocation): Promise<void> {
       : !(disk.exists(location.path) && disk.stat(location.path).isDirectory);
   if (flags.changed("dir") || !isFile)
     return (await import("./verify-repository.ts")).verifyRepository(url, invocation);
-  if (location.kind === "directory") return verifyFile(location.path, url, invocation);
+  if (location.kind === "directory") {
+    await verifyFile(location.path, url, invocation);
+    return rejectContradicted(judgeFile(disk, location.path));
+  }
   const { folder, name } = splitObjectUrl(url);
   await withRepository(folder, flags, { disk }, ({ store }) =>
     withScratch(flags.text("scratch-dir"), async (scratch) => {
@@ -84,8 +95,17 @@ async function verify(invocation: Invocation): Promise<void> {
       const facts = await getMetadata(store, name);
       if (facts !== undefined) await writeMetadata(disk, `${path}.json`, facts);
       await verifyFile(path, url, invocation);
+      const snapshots = (await listSavedSnapshots(store).catch(unlessPermanent)) ?? [];
+      const own = snapshots.find(({ key }) => key === name);
+      rejectContradicted(
+        own === undefined ? judgeFile(disk, path) : (await judgeSnapshot(store, snapshots, own)).judgement,
+      );
     }),
   );
+}
+
+function rejectContradicted(judgement: Judgement | undefined): void {
+  if (judgement !== undefined && isContradicted(judgement)) throw badBackup([judgement.reason]);
 }
 
 async function verifyFile(path: string, shown: string, invocation: Invocation, scratchDir?: string): Promise<void> {
@@ -109,7 +129,6 @@ async function verifyFile(path: string, shown: string, invocation: Invocation, s
     const check = flags.bool("in-place") ? drillInPlace : drill;
     const hash = await check({ disk, clock: new NodeClock(), log }, plain, `${scratch}.drill`, given);
     const facts = recordOfFile(disk, path);
-    if (facts?.disputed === true) terminal.error.write(`Warning: ${describeDispute(shown)}\n`);
     const asNoted = facts && facts.hash === hash.hash && facts.revision === hash.hashRevision;
     return asNoted === undefined ? hash : { ...hash, asNoted };
   });

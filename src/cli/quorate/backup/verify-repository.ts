@@ -1,20 +1,25 @@
 /** `quorate backup verify` for a whole repository. */
 import { join } from "node:path";
-import { describeDispute } from "../../../backup/catalog.ts";
+import { checksKey } from "../../../backup/catalog.ts";
 import { isIdentityProblem } from "../../../backup/encrypt.ts";
-import { describePoint, type Repository } from "../../../backup/repository/repository.ts";
-import { getMetadata } from "../../../backup/repository/snapshots.ts";
+import { isContradicted, type Judgement } from "../../../backup/judgement/judge.ts";
+import { describeJudgement, refusalIn } from "../../../backup/judgement/refusal.ts";
+import { noteKey } from "../../../backup/repository/keys.ts";
+import { DamageError, describePoint, type Repository } from "../../../backup/repository/repository.ts";
 import {
   summarizeReadable,
   summarizeTimelines,
   type TimelineSummary,
 } from "../../../backup/repository/timeline-summary.ts";
 import { recordVerification } from "../../../backup/repository/verification.ts";
+import { bytesBody } from "../../../backup/store/transfer.ts";
 import { messageOf } from "../../../base/errors.ts";
 import { createNodePlatform } from "../../../platform/node/index.ts";
 import type { Platform } from "../../../platform/platform.ts";
 import { quiet } from "../../../platform/quiet-logger.ts";
-import { listSavedSnapshots } from "../../../offline/restore/select-snapshot.ts";
+import { MismatchError } from "../../../offline/restore/replay.ts";
+import { planRestore } from "../../../offline/restore/restore-plan.ts";
+import { judgeSnapshot, listSavedSnapshots } from "../../../offline/restore/select-snapshot.ts";
 import {
   type TimelineVerification,
   verifySnapshot,
@@ -24,6 +29,7 @@ import {
 import type { Invocation } from "../../shared/command.ts";
 import { ConsoleLogger } from "../../shared/console-logger.ts";
 import { CommandFailure, ExitCode } from "../../shared/failure.ts";
+import { badBackup } from "./bad-backup.ts";
 import { pointJson } from "./list-command.ts";
 import { withRepository } from "./repository-flags.ts";
 import { requireOutside, withScratch } from "./scratch.ts";
@@ -36,6 +42,8 @@ interface Report {
   readonly problems: string[];
   /** The keys of the disputed bases and snapshots. */
   readonly disputed: string[];
+  /** Why backups are bad although they restore. */
+  readonly bad: string[];
 }
 
 export async function verifyRepository(url: string, { flags, terminal }: Invocation): Promise<void> {
@@ -46,21 +54,27 @@ export async function verifyRepository(url: string, { flags, terminal }: Invocat
     terminal.flush();
   };
   if (flags.text("identity-file") !== "") requireOutside(url, flags.text("scratch-dir"), "scratch-dir");
-  const { timelines, snapshots, problems, disputed } = await withRepository(url, flags, platform, (repository) =>
+  const { timelines, snapshots, problems, disputed, bad } = await withRepository(url, flags, platform, (repository) =>
     withScratch(flags.text("scratch-dir"), (scratch) =>
       verifyAll(platform, repository, { path: join(scratch, "db"), isNewestOnly: flags.bool("newest"), print }),
     ),
   );
-  for (const key of disputed) terminal.error.write(`Warning: ${describeDispute(key)}\n`);
   if (isJson) {
     const windows = timelines.flatMap(({ timeline, windows }) =>
-      windows.map((window) => ({ timeline, ...window, from: pointJson(window.from), to: pointJson(window.to) })),
+      windows.map((window) => ({
+        timeline,
+        ...window,
+        from: pointJson(window.from),
+        to: pointJson(window.to),
+        compared: pointJson(window.compared),
+      })),
     );
     terminal.output.write(
-      `${JSON.stringify({ windows, snapshots, problems, ...(disputed.length > 0 && { disputed }) })}\n`,
+      `${JSON.stringify({ windows, snapshots, problems, ...(disputed.length > 0 && { disputed }), bad })}\n`,
     );
   }
   if (problems.length > 0) throw new CommandFailure(ExitCode.Error, problems.join("\n"));
+  if (bad.length > 0) throw badBackup(bad);
 }
 
 async function verifyAll(
@@ -70,7 +84,7 @@ async function verifyAll(
 ): Promise<Report> {
   const { store } = repository;
   const { path, isNewestOnly, print } = options;
-  const report: Report = { timelines: [], snapshots: [], problems: [], disputed: [] };
+  const report: Report = { timelines: [], snapshots: [], problems: [], disputed: [], bad: [] };
   const newest = isNewestOnly ? -1 : 0;
   for (const listed of (await summarizeTimelines(store, repository.timeline)).summaries.slice(newest)) {
     const retained = await verifyRetained(platform, repository, listed, options);
@@ -80,7 +94,10 @@ async function verifyAll(
     const { windows, problems } = result;
     report.timelines.push(result);
     report.problems.push(...problems);
-    for (const { key, isDisputed } of summary.bases.slice(newest)) if (isDisputed === true) report.disputed.push(key);
+    for (const { key } of summary.bases.slice(newest).filter(({ isDisputed }) => isDisputed === true)) {
+      report.disputed.push(key);
+      print(`${key} is disputed, so a restore starts from an earlier base if it can`);
+    }
     for (const { from, to, bases, segments, hashesCompared, lastHash } of windows) {
       print(
         `Timeline ${timeline.id}: replayed ${describePoint(from)} to ${describePoint(to)} (${bases} base(s), ${segments} segment(s))`,
@@ -92,28 +109,57 @@ async function verifyAll(
     if (windows.length + problems.length === 0) print(`Timeline ${timeline.id} has no base`);
     // A missing or wrong identity is not a failure of the repository, so it is not recorded.
     else if (!problems.some(isIdentityProblem)) {
-      await recordVerification(store, timeline.id, result, platform.clock.now()).catch((error: unknown) =>
-        platform.log.warn("cannot record the verification, so the members' metrics do not show it", { error }),
+      await record(platform, recordVerification(store, timeline.id, result, platform.clock.now()));
+      if (problems.length > 0) continue;
+      const mended = summary.bases.filter(
+        ({ index, isDamaged }) => isDamaged === true && index >= windows[0].from.index,
       );
+      for (const base of mended)
+        await record(platform, store.remove(noteKey(timeline.id, { ...base, kind: "damaged" })));
+      const judgement = await judgeEnd({ ...repository, timeline: timeline.id });
+      if (judgement !== undefined) print(`  Latest state: ${describeJudgement(judgement)}`);
+      if (judgement !== undefined && isContradicted(judgement)) report.bad.push(judgement.reason);
     }
   }
-  for (const snapshot of (repository.timeline === undefined ? await listSavedSnapshots(store) : []).slice(newest)) {
+  const saved = repository.timeline === undefined ? await listSavedSnapshots(store) : [];
+  for (const listed of saved.slice(newest)) {
+    const marker = checksKey(listed.key, "damaged");
     try {
-      const { hash, revision } = await verifySnapshot(platform, repository, snapshot, path);
-      report.snapshots.push({ name: snapshot.key, hash, revision });
-      const record = await getMetadata(store, snapshot.key);
-      if (record?.disputed === true) report.disputed.push(snapshot.key);
-      print(
-        `${snapshot.key}: a restored copy has HashKV ${hash} at revision ${revision},${record === undefined ? " and no record to compare it with" : " as recorded"}`,
-      );
+      const { hash, revision } = await verifySnapshot(platform, repository, listed, path);
+      report.snapshots.push({ name: listed.key, hash, revision });
+      const { snapshot, judgement } = await judgeSnapshot(store, saved, listed);
+      if (snapshot.isDamaged === true) await record(platform, store.remove(marker));
+      if (judgement.cause === "disputed") report.disputed.push(listed.key);
+      if (isContradicted(judgement)) report.bad.push(judgement.reason);
+      const comparison = snapshot.record === undefined ? "and no record to compare it with" : "as recorded";
+      const verdict = judgement.cause === "damaged" ? "" : `; ${judgement.verdict}`;
+      print(`${listed.key}: a restored copy has HashKV ${hash} at revision ${revision}, ${comparison}${verdict}`);
     } catch (error) {
-      const remaining = await listSavedSnapshots(store).catch(() => [snapshot]);
-      if (remaining.some(({ key }) => key === snapshot.key)) report.problems.push(messageOf(error));
+      const remaining = await listSavedSnapshots(store).catch(() => [listed]);
+      if (!remaining.some(({ key }) => key === listed.key)) continue;
+      report.problems.push(messageOf(error));
+      if (error instanceof DamageError || error instanceof MismatchError)
+        await record(platform, store.put(marker, bytesBody(Buffer.from("\n"))));
     }
   }
   const isEmpty = report.snapshots.length === 0 && report.timelines.every(({ windows }) => windows.length === 0);
   if (isEmpty && report.problems.length === 0) report.problems.push(`${store.url} holds no backup`);
   return report;
+}
+
+/** Credentials that can only read are enough for a verification. */
+function record({ log }: Platform, writing: Promise<void>): Promise<void> {
+  return writing.catch((error: unknown) =>
+    log.warn("cannot record the verification, so the members' metrics do not show it", { error }),
+  );
+}
+
+/** As a restore of the timeline's latest state does. Undefined if that fails for another reason. */
+function judgeEnd(repository: Repository): Promise<Judgement | undefined> {
+  return planRestore(repository, { kind: "latest" }, "nearest").then(
+    ({ judgement }) => judgement,
+    (error: unknown) => refusalIn(error)?.judgement,
+  );
 }
 
 /**

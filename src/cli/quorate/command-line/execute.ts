@@ -6,6 +6,7 @@ import { missingFlags } from "../../shared/execute.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
 import { FlagError, FlagSet } from "../../shared/flags.ts";
 import type { Terminal } from "../../shared/terminal.ts";
+import { withChoices } from "./choices.ts";
 import { completionLines } from "./completion.ts";
 import { formatFlagName, formatsOf } from "./contract.ts";
 import { helpOf } from "./help.ts";
@@ -48,14 +49,19 @@ export async function execute(program: Program, given: readonly string[], termin
   const problem = command.checkArguments?.(flags.arguments, pathName(path)) ?? missingFlags(command, flags);
   if (problem !== undefined) throw usageError(problem);
   startProgress(command, flags, terminal);
-  await command.run({
+  const invocation = {
     flags,
     args: flags.arguments,
     processArguments: args,
     terminal: withoutForeignFormat(command, terminal),
     inheritedFlags: path.slice(0, -1).flatMap((parent) => parent.sharedFlags ?? []),
     connectionSupport: program.connectionSupport,
-  });
+  };
+  try {
+    await command.run(invocation);
+  } catch (error) {
+    throw withChoices(error, args, flagsOf(path));
+  }
 }
 
 /** @throws {CommandFailure} for a format that the command lacks. */

@@ -90,7 +90,7 @@ export async function runDoctor(invocation: Invocation, observe: typeof observeT
   const examine = async (): Promise<Severity> => {
     const observation = await observe(inspector, { windowSeconds });
     const revision = Math.max(0, ...observation.members.map(({ status }) => Number(status?.header?.revision ?? 0n)));
-    const cluster = { clusterId: clusterIdOf(observation), revision };
+    const cluster = { clusterId: clusterIdOf(observation), revision: revision || undefined };
     const options = {
       consistency: await inspector.compare(observation, { scansUpstream: flags.bool(scanUpstreamFlag.name) }),
       maxBackupAgeMs: flags.duration("max-backup-age"),

@@ -8,6 +8,7 @@ const empty: Diagnosis = {
   hasQuorum: true,
   members: [],
   findings: [],
+  backups: [],
   limitations: [],
   comparedRevision: undefined,
 };

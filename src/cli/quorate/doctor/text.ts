@@ -1,4 +1,5 @@
 /** Formats a diagnosis as text: the verdict, the findings, then the members. */
+import { summaryRows } from "../../../base/backup-summary.ts";
 import { counted, size } from "../../../tools/diagnosis/text.ts";
 import type { Diagnosis, Finding, MemberSummary, Severity, Step } from "../../../tools/diagnosis/types.ts";
 import { columns } from "../columns.ts";
@@ -6,7 +7,7 @@ import { columns } from "../columns.ts";
 const labelWidth = 10;
 const unknown = "?";
 
-export function diagnosisText({ findings, members, limitations, comparedRevision }: Diagnosis): string {
+export function diagnosisText({ findings, members, limitations, comparedRevision, backups }: Diagnosis): string {
   const compared =
     comparedRevision === undefined ? [] : [`Compared the voters' hashes up to revision ${comparedRevision}.`];
   const notes = [...compared, ...limitations];
@@ -15,6 +16,10 @@ export function diagnosisText({ findings, members, limitations, comparedRevision
     `${verdict(findings)}\n`,
     ...findings.map((finding, at) => findingText(finding, findings.slice(0, at))),
     columns([header, ...members.map(memberRow)], 5),
+    ...backups.map((summary) => {
+      const rows = summaryRows(summary).map(([label, text]) => `  ${label}: ${text}\n`);
+      return `Backup: ${summary.source}\n${rows.join("")}`;
+    }),
     ...(notes.length === 0 ? [] : [notes.map((line) => `${line}\n`).join("")]),
   ].join("\n");
 }

@@ -1,6 +1,6 @@
 /** The flags with which `history` and `undelete` read compacted history from a backup repository. */
 import type { FlagSpec } from "../../shared/flags.ts";
-import { repositoryFlags } from "../backup/repository-flags.ts";
+import { baseFlag, repositoryFlags } from "../backup/repository-flags.ts";
 
 export const archiveFlags: readonly FlagSpec[] = [
   {
@@ -10,6 +10,7 @@ export const archiveFlags: readonly FlagSpec[] = [
     initial: "",
     usage: "backup repository for compacted history: a directory or s3://bucket/prefix",
   },
+  baseFlag,
   ...repositoryFlags,
   {
     name: "cluster-id",

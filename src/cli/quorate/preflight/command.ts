@@ -4,15 +4,14 @@
  */
 import { messageOf } from "../../../base/errors.ts";
 import { printableText } from "../../../base/printable-text.ts";
-import { formatDuration } from "../../../base/duration.ts";
 import { ClientError } from "../../../client/client-error.ts";
 import { methods } from "../../../client/methods.ts";
 import type { Client } from "../../../client/tools/client.ts";
-import { defaultBackupAgeMs, describeNewest } from "../../../tools/diagnosis/checks/backups.ts";
+import { defaultBackupAgeMs } from "../../../tools/diagnosis/checks/backups.ts";
 import { lagEntriesMax } from "../../../tools/diagnosis/checks/members.ts";
 import { quotaShareMax } from "../../../tools/diagnosis/checks/space.ts";
 import { diagnose } from "../../../tools/diagnosis/diagnose.ts";
-import type { CheckName } from "../../../tools/diagnosis/types.ts";
+import type { CheckName, Diagnosis } from "../../../tools/diagnosis/types.ts";
 import { NodeClock } from "../../../platform/node/clock.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
 import { dataDirProblems, hasStalledDisk } from "../../../wire/data-dir-problems.ts";
@@ -29,12 +28,12 @@ import { type Command, type Invocation, takesNoArguments } from "../../shared/co
 import { ConsoleLogger } from "../../shared/console-logger.ts";
 import { CommandFailure, ExitCode } from "../../shared/failure.ts";
 import { hex } from "../../shared/go-number.ts";
-import type { FlagSet } from "../../shared/flags.ts";
 import { backupDirectoryFlags, readBackups } from "../doctor/backup-directory.ts";
 import { observeTwice, ownCertificates } from "../doctor/examine.ts";
 import { openInspector } from "../inspector.ts";
 import { wantsJson } from "../output-format.ts";
 import { scanUpstreamFlag } from "../scan-flag.ts";
+import { checkDirectory, checkReported } from "./backup.ts";
 import type { Finding } from "./finding.ts";
 import { checkLearner } from "./learner.ts";
 import { checkPatchRelease } from "./patch-release.ts";
@@ -70,7 +69,7 @@ export const preflightCommand: Command = {
   summary: "Checks the cluster and its backup before an upgrade, a downgrade or other maintenance",
   description:
     "Checks that every voter serves, follows the same leader and has caught up, that their hashes are equal, that no alarm is raised, and that " +
-    "--dir holds a recent snapshot or continuous backup that has passed a test restore. If the voters' current data cannot be compared, that is a warning, or a failure with --scan-upstream. " +
+    "a recent backup has passed a test restore and the latest one is not bad. It downloads the newest base or snapshot in --dir, and otherwise relies on the members' own backups. If the voters' current data cannot be compared, that is a warning, or a failure with --scan-upstream. " +
     "A learner that is down, lags or differs is a warning, and so is an upstream member that serves the v2 API or lacks patch releases. " +
     "Prints one line for each check, then the other findings of doctor as warnings.",
   example:
@@ -89,7 +88,7 @@ export const preflightCommand: Command = {
       name: "max-backup-age",
       type: "duration",
       initial: defaultBackupAgeMs,
-      usage: "maximum age of the newest verified backup",
+      usage: "maximum age of the newest tested backup",
     },
     {
       name: "downgrade-to",
@@ -123,9 +122,15 @@ async function run(invocation: Invocation): Promise<void> {
     findings.push(...(await checkLearner(context, learner, { token, commitIndex, target })));
   const log = new ConsoleLogger(terminal.error, "preflight/command.ts");
   const age = flags.duration("max-backup-age");
-  findings.push(await checkBackup(new NodeDisk(log), flags, members, age));
-  if (target !== "") findings.push(await checkDowngrade(context, endpoints, target));
-  if (members.length > 0) findings.push(...(await examineMembers(context, age, flags.bool(scanUpstreamFlag.name))));
+  const header = members.at(0)?.status.header;
+  const cluster = { clusterId: header && hex(header.clusterId), revision: header && Number(header.revision) };
+  const directory = flags.text("dir") === "" ? undefined : await readBackups(new NodeDisk(log), flags, cluster);
+  const downgrade = target === "" ? [] : [await checkDowngrade(context, endpoints, target)];
+  const examined =
+    members.length > 0 ? await examineMembers(context, age, flags.bool(scanUpstreamFlag.name)) : undefined;
+  const nowMs = new NodeClock().now();
+  const backup = directory ? checkDirectory(directory, nowMs, age) : checkReported(examined?.backups ?? [], nowMs, age);
+  findings.push(...backup, ...downgrade, ...(examined?.findings ?? []));
   if (isJson) terminal.output.write(`${JSON.stringify(findings)}\n`);
   else
     for (const { verdict, text } of findings) terminal.output.write(`${verdict.padEnd(4)}  ${printableText(text)}\n`);
@@ -234,55 +239,26 @@ function highestIndexOf(members: readonly EndpointStatus[]): bigint {
   return members.reduce((most, { status }) => (status.raftIndex > most ? status.raftIndex : most), 0n);
 }
 
-/** Checks that a recent verified backup exists. */
-async function checkBackup(
-  disk: NodeDisk,
-  flags: FlagSet,
-  members: readonly EndpointStatus[],
-  ageMaxMs: number,
-): Promise<Finding> {
-  const directory = flags.text("dir");
-  if (directory === "") {
-    return {
-      verdict: "FAIL",
-      text: "no backup is known: take one (quorate backup save), and pass its directory in --dir",
-    };
-  }
-  const header = members.at(0)?.status.header;
-  const cluster = { clusterId: header && hex(header.clusterId), revision: Number(header?.revision ?? 0n) };
-  const { newest, readError } = await readBackups(disk, flags, cluster);
-  if (newest === undefined && readError !== undefined) return { verdict: "FAIL", text: readError };
-  if (newest === undefined) {
-    return {
-      verdict: "FAIL",
-      text: `${directory} holds no verified backup of this cluster: take one (quorate backup save), or verify a continuous backup (quorate backup verify)`,
-    };
-  }
-  const ageMs = Math.floor((new NodeClock().now() - newest.createdAt) / 1000) * 1000;
-  const text = `the ${describeNewest(newest)}, ${newest.name}, is ${formatDuration(ageMs)} old`;
-  return ageMs <= ageMaxMs
-    ? { verdict: "ok", text }
-    : {
-        verdict: "FAIL",
-        text: `${text}, more than ${formatDuration(ageMaxMs)}${readError === undefined ? "" : `; ${readError}`}`,
-      };
-}
-
 /** The checks that need the observations of `quorate doctor`, followed by its other findings as warnings. */
-async function examineMembers(context: Context, maxBackupAgeMs: number, scansUpstream: boolean): Promise<Finding[]> {
+async function examineMembers(
+  context: Context,
+  maxBackupAgeMs: number,
+  scansUpstream: boolean,
+): Promise<Pick<Diagnosis, "backups"> & { readonly findings: Finding[] }> {
   const inspector = openInspector(context);
   try {
     const observation = await observeTwice(inspector, {});
     const consistency = await inspector.compare(observation, { scansUpstream });
     const options = { consistency, maxBackupAgeMs, ownCertificates: await ownCertificates(context) };
     const diagnosis = diagnose(observation, options);
-    return [
+    const findings = [
       ...checkSameData({ observation, consistency, diagnosis, isRequired: scansUpstream }),
       ...diagnosis.members.flatMap(checkPatchRelease),
       ...diagnosis.findings
         .filter(({ check, severity }) => severity !== "info" && !ownChecks.has(check))
         .map(({ summary }): Finding => ({ verdict: "warn", text: `${summary} (see quorate doctor)` })),
     ];
+    return { findings, backups: diagnosis.backups };
   } finally {
     inspector.close();
   }

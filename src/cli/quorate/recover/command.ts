@@ -18,7 +18,7 @@ import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts"
 import type { FlagSet } from "../../shared/flags.ts";
 import { quiet } from "../../../platform/quiet-logger.ts";
 import { readLines } from "../backup/recipients.ts";
-import { openRepository, s3Flags, timelineFlag } from "../backup/repository-flags.ts";
+import { baseFlag, openRepository, s3Flags, timelineFlag } from "../backup/repository-flags.ts";
 import { requireOutside } from "../backup/scratch.ts";
 import { fetchRepository, isRepository } from "../../../tools/recovery/fetch-repository.ts";
 import { copyOwner, copyPermissions } from "../../../tools/recovery/file-owner.ts";
@@ -81,6 +81,7 @@ A snapshot file may be compressed with zip or gzip, and encrypted with age.`,
     },
     ...sshFlags,
     timelineFlag,
+    baseFlag,
     ...s3Flags,
     {
       name: "config-file",
@@ -186,7 +187,15 @@ async function recoverFrom(platform: Platform, flags: FlagSet, terminal: Termina
       const fetchLatest = async (url: string, directory: string): Promise<FetchedSource> =>
         fetchRepository(platform, await openRepository(url, flags, platform), { directory, onProgress });
       const fetched = await fetchSources(
-        { disk, workspace, sshOptions: sshOptionsOf(flags), identities, fetchRepository: fetchLatest, onProgress },
+        {
+          disk,
+          workspace,
+          sshOptions: sshOptionsOf(flags),
+          identities,
+          fetchRepository: fetchLatest,
+          onProgress,
+          base: flags.text("base") || undefined,
+        },
         from,
         walDirs,
       );

@@ -1,7 +1,7 @@
 /** `quorate restore`: restores a member's data directory from a backup repository, to any restorable point. */
 import { memberFlags } from "../../etcdutl/commands/snapshot.ts";
 import type { Command } from "../../shared/command.ts";
-import { repositoryFlags } from "../backup/repository-flags.ts";
+import { baseFlag, repositoryFlags } from "../backup/repository-flags.ts";
 
 export const restoreCommand: Command = {
   name: "restore",
@@ -13,7 +13,9 @@ export const restoreCommand: Command = {
   example:
     'quorate restore --from s3://backups/etcd --to-time "20m ago" --dry-run\n' +
     "quorate restore --from s3://backups/etcd --data-dir /var/lib/etcd",
-  exitCodes: { 1: "Nothing was restored; the command can be repeated." },
+  exitCodes: {
+    1: "Nothing was restored; the command can be repeated. If the target is bad or ambiguous, the error has a command for each choice.",
+  },
   isOffline: true,
   showsProgress: "always",
   flags: [
@@ -63,6 +65,7 @@ export const restoreCommand: Command = {
       initial: true,
       usage: "compact at the raised revision; required unless --bump-revision is 0",
     },
+    baseFlag,
     ...repositoryFlags,
   ],
   requiredFlags: ["from"],

@@ -1,9 +1,12 @@
 /** The output of `quorate restore`. */
+import { basename } from "node:path";
 import { describePoint, formatTime } from "../../../backup/repository/repository.ts";
 import { describeTimeline } from "../../../backup/repository/timeline-summary.ts";
 import { humanSize } from "../../../base/human-size.ts";
 import type { UserTime } from "../../../base/user-time.ts";
 import { formatId } from "../../../membership/member.ts";
+import { isContradicted } from "../../../backup/judgement/judge.ts";
+import { describeJudgement } from "../../../backup/judgement/refusal.ts";
 import type { Clock } from "../../../platform/clock.ts";
 import type { RestoreProgress } from "../../../offline/restore/materialize.ts";
 import type { RestorePlan } from "../../../offline/restore/restore-plan.ts";
@@ -34,7 +37,16 @@ export function planText({ url, plan, time, bumpRevision, member }: PlanReport):
     ["Target", describeTarget(target) + (time === undefined ? "" : ` (time zone: ${time.zone})`)],
     ["Revision", `${chosen}${isLatest ? `; the last change in the backup is from ${formatTime(end.timeMs)}` : ""}`],
     ["Base", `${base.key} (${describePoint(base)}, ${humanSize(base.size)})`],
+    ...(plan.nearestBase === undefined
+      ? []
+      : [
+          [
+            "",
+            `nothing has checked the later bases; for a shorter replay, add --base=${basename(plan.nearestBase.key)}`,
+          ],
+        ]),
     ["Changes", segments === 0 ? "none" : isEstimate ? `about ${changes}; the replay checks them for gaps` : changes],
+    ["Verdict", describeJudgement(plan.judgement)],
     [
       "Bump",
       bumpRevision === 0
@@ -43,7 +55,7 @@ export function planText({ url, plan, time, bumpRevision, member }: PlanReport):
     ],
     ["Data dir", member.dataDir],
   ];
-  return rows.map(([label, text]) => `${`${label}:`.padEnd(12)}${text}\n`).join("");
+  return rows.map(([label, text]) => `${(label && `${label}:`).padEnd(12)}${text}\n`).join("");
 }
 
 /** The flags that select the same state on another machine, even if more changes are uploaded meanwhile. */
@@ -57,7 +69,8 @@ function pinnedFlags({ plan, bumpRevision }: PlanReport, { point }: RestoredPoin
             : `--to-time=${formatTime(plan.base.timeMs)}`,
         ]
       : [`--timeline=${plan.timeline.id}`, `--to-index=${point.index}`];
-  return [...target, `--bump-revision=${bumpRevision}`];
+  const base = plan.isContested || isContradicted(plan.judgement) ? [`--base=${basename(plan.base.key)}`] : [];
+  return [...target, ...base, `--bump-revision=${bumpRevision}`];
 }
 
 export function resultText(report: PlanReport, result: RestoredPoint): string {
@@ -81,6 +94,8 @@ export function reportJson(report: PlanReport, result: RestoredPoint | undefined
     time: time === undefined ? null : { utc: formatTime(time.ms), zone: time.zone },
     revision: result?.point.revision ?? plan.revision ?? null,
     base: { ...pointJson(plan.base), key: plan.base.key, size: plan.base.size },
+    verdict: plan.judgement.verdict,
+    reason: plan.judgement.reason,
     segments: plan.segments,
     segmentBytes: plan.segmentBytes,
     segmentsEstimated: plan.isEstimate,

@@ -1,4 +1,5 @@
 /** Reads the flags of `quorate restore`, prints the plan and runs it. */
+import { refusalOf } from "../../../backup/judgement/refusal.ts";
 import { formatTime } from "../../../backup/repository/repository.ts";
 import { messageOf } from "../../../base/errors.ts";
 import { parseUserTime, type UserTime } from "../../../base/user-time.ts";
@@ -10,6 +11,8 @@ import { newCluster } from "../../../offline/restore/new-cluster.ts";
 import { checkRestorePaths } from "../../../offline/restore/paths.ts";
 import { planRestore, type RestoreTarget } from "../../../offline/restore/restore-plan.ts";
 import { type MemberOptions, restorePoint } from "../../../offline/restore/restore-point.ts";
+import { describeTarget } from "../../../offline/restore/restore-target.ts";
+import { requireSelected } from "../../../offline/restore/select-base.ts";
 import { checkAdvertised } from "../../../server/bootstrap/initial-cluster.ts";
 import type { Invocation } from "../../shared/command.ts";
 import { ConsoleLogger } from "../../shared/console-logger.ts";
@@ -48,6 +51,10 @@ async function restore(platform: Platform, { flags, terminal }: Invocation): Pro
   if (!isDryRun) checkRestorePaths(platform.disk, member);
   await withRepository(flags.text("from"), flags, platform, async (repository) => {
     const plan = await planRestore({ ...repository, clusterId }, target);
+    requireSelected(repository, plan.base);
+    // Only a real restore can find that the object is usable after all.
+    if (isDryRun && plan.judgement.cause === "damaged" && plan.otherBases.length === 0)
+      throw refusalOf(`${describeTarget(target)} in ${repository.store.url}`, plan.judgement, await plan.choices());
     const { bumpRevision, bumpWarnings } = chooseBump(plan, givenBump, platform.clock.now());
     const warnings: string[] = [];
     const report = { url: repository.store.url, plan, time, bumpRevision, member, warnings };

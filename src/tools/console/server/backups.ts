@@ -1,5 +1,6 @@
 /** The state of backups, from the members' metrics. */
 import type { Metrics } from "../../../base/metrics-reader.ts";
+import { reportedBackups } from "../../diagnosis/reported-backups.ts";
 import type { BackupStatus } from "../api.ts";
 
 export function backupStatus(at: number, members: readonly Metrics[]): BackupStatus {
@@ -18,6 +19,7 @@ export function backupStatus(at: number, members: readonly Metrics[]): BackupSta
     isKnown: members.length > 0,
     continuous: lags.length > 0 ? continuous : undefined,
     lastSnapshotAt: all("last_success_timestamp_seconds").length > 0 ? latest("last_success") : undefined,
+    summaries: reportedBackups(members, at),
   };
 }
 

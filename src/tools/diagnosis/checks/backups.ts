@@ -1,5 +1,8 @@
 /** Backups that are too old or failing: continuous ones, scheduled snapshots, and those in a directory that the user names. */
+import type { BackupSummary } from "../../../base/backup-summary.ts";
 import { printableText } from "../../../base/printable-text.ts";
+import { concernsOf, uploadLagMaxMs } from "../backup-concerns.ts";
+import { reportedBackups } from "../reported-backups.ts";
 import { isRunning, nowOf, type Observation, type ObservedMember, startedAtOf } from "../observation.ts";
 import { connected } from "../shell.ts";
 import { shellQuote } from "../../../base/shell-quote.ts";
@@ -9,29 +12,16 @@ import { checkUnencrypted } from "./unencrypted-backups.ts";
 import { backupSteps, change, type Draft, inspect, statusStep, thisMachine } from "./remedies.ts";
 
 export const defaultBackupAgeMs = 86_400_000;
-const uploadLagMaxSeconds = 60;
 /** A daily backup is a little older than a day while the next one is taken. */
 const scheduleSlack = 1.1;
 
-export interface NewestBackup {
-  readonly name: string;
-  readonly createdAt: number;
-  /** It passed its test restore, but no peer has confirmed its data. */
-  readonly isUncompared?: boolean;
-}
-
-export function describeNewest({ isUncompared }: NewestBackup): string {
-  return `newest ${isUncompared === true ? "restorable" : "verified"} backup`;
-}
-
 export interface BackupDirectory {
   readonly path: string;
-  /** The newest snapshot or timeline of this cluster that has passed a test restore and is not disputed. */
-  readonly newest: NewestBackup | undefined;
-  /** Why a part of the repository could not be read. It may hold a newer backup. */
+  /** Undefined if the directory is missing, or cannot be read. */
+  readonly summary?: BackupSummary;
   readonly readError?: string;
-  /** The backups that the retention keeps because a later one has a lower revision. */
-  readonly beforeDrop?: readonly string[];
+  /** The backups that the retention keeps because later ones contradict them. */
+  readonly retained?: readonly string[];
   /** The older backups that it keeps because the newest one was not compared with a peer. */
   readonly untilCompared?: readonly string[];
 }
@@ -49,9 +39,9 @@ const problemTexts = {
   damaged: { summary: "Objects that the continuous backup needs are missing or corrupt" },
   unreadable: { summary: "The store denies the members a read of the continuous backup" },
   mismatch: {
-    summary: "A replay of the continuous backup differs from a member's database",
+    summary: "The continuous backup differs from a member's database",
     advice:
-      "One of them is corrupt. Retention keeps both until you resolve it; see docs/operations/continuous-backup.md#a-mismatch.",
+      "One of them is corrupt. Retention keeps both until you resolve it; see docs/operations/continuous-backup.md#a-bad-backup.",
   },
   disputed: {
     summary: "The newest base of the continuous backup is disputed, and may hold corrupt data",
@@ -68,6 +58,14 @@ const postponedTexts = {
   evidence: ["the replay does not fit the memory limit; the server log shows how much it needs"],
   advice: "Raise the memory limit, or run quorate backup verify --newest on another machine after each base.",
 };
+
+export function backupSummaries({ members, at }: Observation, { backupDirectory }: BackupOptions): BackupSummary[] {
+  if (backupDirectory !== undefined) return [backupDirectory.summary ?? []].flat();
+  return reportedBackups(
+    members.flatMap(({ metrics }) => metrics ?? []),
+    at,
+  );
+}
 
 export function checkBackups(observation: Observation, options: BackupOptions): Draft[] {
   const { maxBackupAgeMs = defaultBackupAgeMs, backupDirectory } = options;
@@ -102,7 +100,7 @@ function checkContinuous(members: readonly ObservedMember[], observation: Observ
   const finding = { ...stale, members: names, evidence, advice, steps: backupSteps(observation) };
   const lagSeconds = Math.min(...members.map((member) => gauge(member, "lag_seconds")!));
   // A member without a leader reports that time as its lag.
-  if (members.some(({ hasQuorum }) => hasQuorum) && lagSeconds > Math.min(uploadLagMaxSeconds, ageMaxMs / 1000)) {
+  if (members.some(({ hasQuorum }) => hasQuorum) && lagSeconds * 1000 > Math.min(uploadLagMaxMs, ageMaxMs)) {
     return [
       { ...finding, summary: `The continuous backup lacks the writes of the last ${duration(lagSeconds * 1000)}` },
     ];
@@ -137,6 +135,19 @@ function checkScheduled(member: ObservedMember, observation: Observation, ageMax
   const { name, metrics } = member;
   const lastAt = 1000 * gauge(member, "last_success_timestamp_seconds")!;
   const failures = metrics?.value("quorate_backup_runs_total", { result: "failure" }) ?? 0;
+  if (metrics?.value("quorate_backup_verdict", { kind: "scheduled", verdict: "bad" }) === 1) {
+    const advice = `The server log of ${name} has the reason; see docs/operations/continuous-backup.md#a-bad-backup.`;
+    return [
+      {
+        ...stale,
+        summary: `The newest scheduled backup of ${name} is bad`,
+        members: [name],
+        evidence: [],
+        advice,
+        steps: [],
+      },
+    ];
+  }
   const ageMs = now - (lastAt || (startedAtOf(member) ?? now));
   if (ageMs <= ageMaxMs * scheduleSlack && (lastAt > 0 || failures === 0)) return [];
   return [
@@ -158,32 +169,26 @@ function checkScheduled(member: ObservedMember, observation: Observation, ageMax
 }
 
 function checkDirectory(
-  { path, newest, readError }: BackupDirectory,
+  { path, summary, readError }: BackupDirectory,
   observation: Observation,
   ageMaxMs: number,
 ): Draft[] {
-  const now = observation.at;
-  if (newest !== undefined && now - newest.createdAt <= ageMaxMs) return [];
-  const directory = printableText(path);
-  return [
-    {
+  const nothing = { latest: undefined, good: undefined, testedMs: undefined, lag: undefined, verification: undefined };
+  const source = `the backup in ${printableText(path)}`;
+  return [...concernsOf({ ...(summary ?? nothing), source }, observation.at, ageMaxMs)].map(
+    ({ text, evidence, advice }) => ({
       ...stale,
-      summary: newest
-        ? `The ${describeNewest(newest)} in ${directory} is ${duration(now - newest.createdAt)} old`
-        : `${directory} has no verified backup of this cluster`,
+      summary: text[0].toUpperCase() + text.slice(1),
       members: [],
-      evidence: [
-        newest ? `${printableText(newest.name)}; the limit is ${duration(ageMaxMs)}` : [],
-        readError ?? [],
-      ].flat(),
-      advice: "Take a backup now, and check the job that should have taken one.",
+      evidence: [...evidence, readError ?? []].flat().map((line) => printableText(line)),
+      advice,
       steps: backupSteps(observation, path),
-    },
-  ];
+    }),
+  );
 }
 
 function checkRetained(
-  { path, beforeDrop = [], untilCompared = [] }: BackupDirectory,
+  { path, retained = [], untilCompared = [] }: BackupDirectory,
   observation: Observation,
 ): Draft[] {
   const directory = printableText(path);
@@ -191,9 +196,9 @@ function checkRetained(
   const drop: Draft = {
     check: "revision-drop",
     severity: "info",
-    summary: `The cluster's revision has dropped between the backups in ${directory}`,
+    summary: `The cluster's revision has dropped, or a value has changed, between the backups in ${directory}`,
     members: [],
-    evidence: beforeDrop.map((name) => `${printableText(name)} is the last backup from before a drop`),
+    evidence: retained.map((name) => `${printableText(name)} is the last backup from before that`),
     advice:
       "If the cluster has lost its data, restore that backup. After a deliberate restore, move it away or delete it.",
     steps: [list, statusStep(observation, "Check the members' sizes and indexes.")],

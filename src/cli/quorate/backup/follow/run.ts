@@ -48,6 +48,7 @@ export async function runFollower(invocation: Invocation): Promise<void> {
     ...options,
     platform,
     endpoint,
+    connect: (urls) => context.connect(urls, false),
     openHost: async (database) => (await prepareHost(settings, platform, memory))(database),
   });
   const cannotListen = (message: string): string => `cannot serve on ${flags.text("listen")}: ${message}`;

@@ -17,7 +17,7 @@ export function Backups() {
   );
 }
 
-function Status({ at, isKnown, continuous, lastSnapshotAt }: BackupStatus) {
+function Status({ at, isKnown, continuous, lastSnapshotAt, summaries }: BackupStatus) {
   if (!isKnown) return <p class="empty">Unknown: no member's metrics could be read.</p>;
   if (continuous === undefined && lastSnapshotAt === undefined) {
     return (
@@ -43,6 +43,15 @@ function Status({ at, isKnown, continuous, lastSnapshotAt }: BackupStatus) {
       )}
       {continuous && !window && <p>Continuous backup is configured, but nothing is restorable yet.</p>}
       <dl class="metadata">
+        {summaries.map(({ source, latest, good }) => (
+          <div key={source}>
+            <dt>Latest state in {source}</dt>
+            <dd>
+              {[latest?.verdict ?? "none", latest?.reason ?? []].flat().join(": ")}
+              {good && latest?.verdict !== "good" && `; good ${age(good.timeMs)}, at revision ${good.revision}`}
+            </dd>
+          </div>
+        ))}
         {continuous && (
           <>
             <div>
