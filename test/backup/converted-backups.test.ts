@@ -84,7 +84,9 @@ test.each([
   writeFileSync(await save(1), "an older backup, which fails if it is used");
   const name = convert(await save(2), extensions, content);
   const key = `--identity-file=${folder}/key`;
-  expect((await run("backup", "list", "--dir", directory)).text).toContain(`${name}, ${state.hashRevision}, `);
+  expect((await run("backup", "list", "--dir", directory)).text).toMatch(
+    new RegExp(`^${name} +${state.hashRevision} .* good$`, "m"),
+  );
   expect(await verify(key, "--newest")).toEqual({ exit: 0, text: expect.stringMatching(`${name}: .* as recorded`) });
   expect((await run("backup", "verify", join(directory, name), key)).text).toContain("as recorded");
   expect(await restore(key)).toEqual({ exit: 0, text: expect.not.stringContaining("corrupt") });

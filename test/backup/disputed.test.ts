@@ -1,4 +1,4 @@
-/** A backup that a peer disputes displaces no intact backup, and is never used without a warning. */
+/** A backup that a peer disputes displaces no intact backup, and is used only if the operator names it. */
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { generateIdentity, identityToRecipient } from "age-encryption";
@@ -10,7 +10,7 @@ import type { Pruning } from "../../src/backup/repository/retention.ts";
 import { takeBackup } from "../../src/backup/take-backup.ts";
 import { drill } from "../../src/offline/restore/drill.ts";
 import { get } from "../support/member.ts";
-import { Scenario } from "./scenario.ts";
+import { choicesIn, Scenario } from "./scenario.ts";
 
 let scenario: Scenario;
 beforeEach(async () => void (scenario = await Scenario.create()));
@@ -69,18 +69,22 @@ test("the base before a dispute is kept and restored until a comparison ends the
   expect(scenario.backup.problems).toEqual([]);
 });
 
-test.each(["missing", "corrupt"])("a disputed base is restored with a warning if a segment is %s", async (damage) => {
+test.each(["missing", "corrupt"])("a disputed base must be named if a segment is %s", async (damage) => {
   const identity = await uploadCorruptBase();
   await scenario.stop();
-  const clusterId = (): Promise<bigint> => scenario.inspect([identity], (member) => member.clusterId);
+  const clusterId = (...flags: string[]): Promise<bigint> =>
+    scenario.inspect([identity, "--bump-revision=0", ...flags], (member) => member.clusterId);
   const intactId = await clusterId();
   const { key } = await scenario.segmentOf(2);
   if (damage === "missing") await scenario.store.remove(key);
   else await scenario.replace(key, (await scenario.read(key)).fill(0, 30, 34));
-  const { exit, stderr } = await scenario.run(...scenario.restoreArguments(identity).args);
+  const named = choicesIn(await scenario.failToRestore(identity)).find(
+    (flags) => !flags.join().includes("--to-index"),
+  )!;
+  const { exit, stderr } = await scenario.run(...scenario.restoreArguments(identity, ...named).args);
   expect(stderr).toMatch(/Warning: .* is disputed .* confirmed it$/m);
   expect(exit).toBe(0);
-  expect(await clusterId()).not.toBe(intactId);
+  expect(await clusterId(...named)).not.toBe(intactId);
 });
 
 interface Expiry extends Partial<Pruning> {
@@ -133,7 +137,15 @@ test("disputed bases expire among themselves, and their revisions stay restorabl
     expect(left, name).toEqual(kept);
     expect(await marks(), name).toEqual(kept.map((at) => at >= 2));
     if (note !== undefined) continue;
-    expect(await scenario.restoredKeys(`--to-revision=${bases[4].revision}`), name).toEqual(["k1", "k2", "k3", "k4"]);
+    // Only a disputed base leads past the damage.
+    const named =
+      lostSegment === undefined && corruptBase !== 1 ? [] : [`--base=${bases[left.find((at) => at >= 2)!].key}`];
+    expect(await scenario.restoredKeys(`--to-revision=${bases[4].revision}`, ...named), name).toEqual([
+      "k1",
+      "k2",
+      "k3",
+      "k4",
+    ]);
     if (corruptBase === undefined && lostSegment === undefined) await scenario.succeed("backup", "verify", target.url);
   }
 });
@@ -176,7 +188,9 @@ test("the commands that read a disputed snapshot report it", async () => {
     ["recover", `--from=${source}`],
   ]);
   for (const args of [restore, ...readers]) {
-    const { stdout, stderr } = await scenario.run(...args);
+    const { exit, stdout, stderr } = await scenario.run(...args);
+    const isNamed = args[1] === `--from=${join(directory, name)}`;
+    expect(exit, args.join(" ")).toBe(args[1] === "verify" ? 3 : Number(!isNamed));
     expect(stdout + stderr, args.join(" ")).toContain(`${name} is disputed`);
   }
   expect((await scenario.succeed("backup", "list", `--dir=${directory}`)).match(/DISPUTED/g)).toHaveLength(2);

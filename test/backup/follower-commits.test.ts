@@ -56,6 +56,7 @@ class ScriptedMember {
         commitIndex: this.commit,
         revision: 1,
         databaseBytes: 0,
+        corruptAlarm: undefined,
       }),
     members: () => Promise.resolve({ members: [{ ID: 1n, peerURLs: [] }], term: this.log[this.commit - 1].term }),
     readKey: () => Promise.resolve({ pair: undefined, currentRevision: 1 }),
@@ -116,6 +117,7 @@ async function follow(platform: Platform, seed: number): Promise<{ uploaded: str
   const member = new FollowedMember(
     {
       ...parts,
+      connect: () => Promise.reject(new Error("this test has no peers")),
       wal: new MemberWal(disk, "/data/wal"),
       work: new WorkDirectory({
         ...parts,

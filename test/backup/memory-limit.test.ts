@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { generateIdentity, identityToRecipient } from "age-encryption";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import type { BackupTool } from "../../src/backup/backup-tool.ts";
+import { checksKey } from "../../src/backup/catalog.ts";
 import { MemoryLimitError } from "../../src/backup/child-memory.ts";
 import { type BackupJob, takeBackup } from "../../src/backup/take-backup.ts";
 import { CompactionRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
@@ -61,7 +62,7 @@ test("the member hashes and encrypts the copy itself, although it is compacted d
     const identity = await generateIdentity();
     const { name, facts } = await takeBackup({ ...job, recipients: [await identityToRecipient(identity)] });
     expect(facts.compactRevision).toBeGreaterThan(0);
-    expect(readdirSync(job.directory).sort()).toEqual([name, `${name}.json`]);
+    expect(readdirSync(job.directory).sort()).toEqual([checksKey(name, "rows"), name, `${name}.json`]);
     const keyFile = join(scenario.folder, "key");
     writeFileSync(keyFile, identity);
     expect(

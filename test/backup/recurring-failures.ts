@@ -198,7 +198,7 @@ export function testRecurringFailures(targetIn?: (folder: string) => Target): vo
     expect(await scenario.failToRestore()).toMatch(message);
     expect(await scenario.fail("backup", "verify", scenario.target.url)).toMatch(message);
     const list = await scenario.succeed("backup", "list", `--dir=${scenario.target.url}`);
-    expect(list).toMatch(new RegExp(`to revision ${a} at .*\n  verified: FAILED`));
+    expect(list).toMatch(new RegExp(`to revision ${a} at .*\n  test restore: FAILED`));
     await scenario.start();
     await eventually("there is a new base", async () => (await scenario.bases()).length === 2);
     expect(scenario.backup.totals.gaps).toBe(1);

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { generateIdentity, identityToRecipient } from "age-encryption";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { writeNote } from "../../src/backup/repository/bases.ts";
+import { noteKey } from "../../src/backup/repository/keys.ts";
 import { runToCompletion } from "../../src/base/steps.ts";
 import { program as etcdutl } from "../../src/cli/etcdutl/program.ts";
 import { Store } from "../../src/mvcc/store.ts";
@@ -14,7 +15,7 @@ import { AuthRoleAddRequest, AuthUserAddRequest, CompactionRequest } from "../..
 import { runInProcess } from "../support/command-line.ts";
 import { eventually } from "../support/eventually.ts";
 import { hashKv, leaseGrant, propose, put, rangeAll, startReadyMember, testPlatform } from "../support/member.ts";
-import { keysOf, Scenario } from "./scenario.ts";
+import { choicesIn, keysOf, Scenario } from "./scenario.ts";
 
 let scenario: Scenario;
 beforeEach(async () => {
@@ -108,7 +109,7 @@ test("an encrypted repository needs the identity, and no message prints it", asy
   expect(await scenario.restoredKeys(right)).toEqual(["secret"]);
   await scenario.fail("backup", "verify", scenario.target.url);
   expect(await scenario.succeed("backup", "list", `--dir=${scenario.target.url}`)).toContain(
-    "encrypted)\n  verified: never",
+    "encrypted)\n  test restore: never",
   );
   await scenario.succeed("backup", "verify", scenario.target.url, right);
   const [base] = await scenario.bases();
@@ -176,6 +177,11 @@ test("a corrupt base is replaced by an earlier one, and a wrong recorded hash fa
   expect(await scenario.fail("backup", "verify", scenario.target.url)).toContain(
     `${newest.key}.json records 1 at revision 2`,
   );
+  const note = { kind: "mismatch", index: oldest.index, laterIndex: newest.index } as const;
+  expect(await scenario.failToRestore()).toContain("is bad");
+  await scenario.store.remove(noteKey(await scenario.timeline(), note));
+  await scenario.replace(`${newest.key}.json`, Buffer.from(record));
+  await scenario.succeed("backup", "verify", scenario.target.url);
   await scenario.replace(newest.key, (await scenario.read(newest.key)).fill(7, 9000, 9001));
   const { dataDir, args } = scenario.restoreArguments();
   expect((await scenario.run(...args)).stderr).toMatch(
@@ -189,7 +195,7 @@ test("a corrupt base is replaced by an earlier one, and a wrong recorded hash fa
   expect(await scenario.failToRestore()).toContain(`${oldest.key} is missing`);
 });
 
-test("a corrupt base that ends with a change of the membership is replaced, with a warning", async () => {
+test("a corrupt base that ends with a change of the membership is replaced only by choice", async () => {
   await scenario.start();
   await scenario.write("a");
   await scenario.member.changes.add(["http://127.0.0.1:1"], true);
@@ -198,8 +204,8 @@ test("a corrupt base that ends with a change of the membership is replaced, with
   const [, newest] = await scenario.bases();
   expect(newest.index).toBeGreaterThan((await scenario.segments()).at(-1)!.index);
   await scenario.replace(newest.key, (await scenario.read(newest.key)).fill(7, 9000, 9001));
-  expect((await scenario.run(...scenario.restoreArguments().args)).stderr).toContain("they change no key");
-  expect(await scenario.restoredKeys()).toEqual(["a"]);
+  const [choice] = choicesIn(await scenario.failToRestore());
+  expect(await scenario.restoredKeys(...choice)).toEqual(["a"]);
 });
 
 test("the history since the base stays readable on request", async () => {

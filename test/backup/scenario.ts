@@ -228,6 +228,14 @@ export class Scenario {
   }
 }
 
+/** The flags that select each choice in the refusal of a restore. */
+export function choicesIn(refusal: string): string[][] {
+  const commands = refusal.split("\n").filter((line) => line.startsWith("  quorate restore "));
+  return commands.map((line) =>
+    line.split(" ").filter((word) => /^--(base|timeline|cluster-id|to-[a-z]+)=/.test(word)),
+  );
+}
+
 export function keysOf(member: Member): string[] {
   return member.store.range(rangeAll()).response.kvs.map((kv) => Buffer.from(decodeKeyValue(kv).key).toString());
 }

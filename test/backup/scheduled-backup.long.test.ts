@@ -76,9 +76,10 @@ test("backups are taken under concurrent writes, and the newest are retained", a
   // Backups from the same second sort by revision.
   const names = backups().filter((name) => name.endsWith(".db"));
   expect(names).toHaveLength(2);
-  expect(backups()).toHaveLength(4);
-  const listed = runSync(program("quorate"), ["backup", "list", `--dir=${folder}/backups`]).stdout.split("\n");
-  expect(listed[1]).toMatch(/^etcd-\w+-\d{8}T\d{6}Z-r\d+\.db, \d+, .*, false, 20/);
+  // Each has a record and row checks.
+  expect(backups()).toHaveLength(6);
+  const listed = runSync(program("quorate"), ["backup", "list", `--dir=${folder}/backups`]).stdout;
+  expect(listed).toMatch(/^etcd-\w+-\d{8}T\d{6}Z-r\d+\.db +\d+ .* false +20.* good$/m);
   for (const name of names) {
     const path = join(folder, "backups", name);
     const verified = runSync(program("quorate"), ["backup", "verify", path]);

@@ -57,9 +57,9 @@ async function addSnapshots(...snapshots: (readonly [string, number])[]): Promis
   for (const [minute, [clusterId, revision]] of snapshots.entries()) {
     const name = `etcd-${clusterId}-20260101T000${minute}00Z-r${revision}.db`;
     const createdAt = `2026-01-01T00:0${minute}:00Z`;
-    const contents = { hash: 0, compactRevision: 0, size: 0, sha256: "", recipients: [] };
+    const contents = { hash: 0, compactRevision: 0, size: 1, sha256: "", recipients: [] };
     const record = { clusterId, revision, createdAt, verifiedAt: createdAt, endpoint: "", ...contents };
-    await scenario.replace(name, new Uint8Array(0));
+    await scenario.replace(name, new Uint8Array(1));
     await putJson(scenario.store, `${name}.json`, record);
   }
 }

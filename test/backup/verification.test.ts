@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { generateIdentity, identityToRecipient } from "age-encryption";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { listBasesFolder } from "../../src/backup/repository/bases.ts";
-import { noteKey, type Segment, segmentKey } from "../../src/backup/repository/keys.ts";
+import { noteKey, type Segment, segmentKey, verificationKey } from "../../src/backup/repository/keys.ts";
 import { getMetadata } from "../../src/backup/repository/snapshots.ts";
 import { writeTimeline } from "../../src/backup/repository/timeline.ts";
 import { recordVerification } from "../../src/backup/repository/verification.ts";
@@ -15,9 +15,10 @@ import { backupDirectoryFlags, readBackups } from "../../src/cli/quorate/doctor/
 import { FlagSet } from "../../src/cli/shared/flags.ts";
 import { NodeDisk } from "../../src/platform/node/disk.ts";
 import { mute } from "../../src/platform/quiet-logger.ts";
+import { concernsOf } from "../../src/tools/diagnosis/backup-concerns.ts";
 import { eventually } from "../support/eventually.ts";
-import { testPlatform } from "../support/member.ts";
-import { Scenario } from "./scenario.ts";
+import { get, testPlatform } from "../support/member.ts";
+import { choicesIn, Scenario } from "./scenario.ts";
 
 let scenario: Scenario;
 beforeEach(async () => void (scenario = await Scenario.create()));
@@ -26,6 +27,7 @@ afterEach(async () => {
   await scenario.close();
 });
 
+const dayMs = 86_400_000;
 const keepOne = { retention: { count: 1, ageMs: 0 } };
 const notes = async () => (await listBasesFolder(scenario.store, await scenario.timeline())).notes;
 const baseCount = (count: number): Promise<unknown> =>
@@ -49,7 +51,15 @@ test("a base of a corrupt member does not displace the correct one until the not
   await scenario.prune(keepOne);
   expect((await scenario.bases())[0]).toEqual(correct);
   expect(await scenario.fail("backup", "verify", scenario.target.url, "--newest")).toContain("hold corrupt data");
-  expect((await scenario.run(...scenario.restoreArguments().args)).stderr).toMatch(/Warning: .*hold corrupt data/);
+  const choices = choicesIn(await scenario.failToRestore());
+  const values = [];
+  for (const flags of choices)
+    values.push(await scenario.inspect(flags, (member) => [get(member, "secret"), get(member, "b")]));
+  expect(values).toEqual([
+    ["FOODGOOD", "b"],
+    ["GOODGOOD", "b"],
+    [undefined, undefined],
+  ]);
 
   for (const note of await notes()) await scenario.store.remove(noteKey(await scenario.timeline(), note));
   await scenario.prune(keepOne);
@@ -260,34 +270,56 @@ test("a member that continues another's segments notes its recipients, which may
   expect(scenario.backup.problems).toEqual([]);
 });
 
-test("doctor and preflight count a timeline while its verification holds, and not as newer than its uploads", async () => {
+test("doctor and preflight call a timeline good as far as a verification has compared it", async () => {
   await scenario.start();
   const revision = await scenario.write("a");
+  await scenario.takeBase();
   await scenario.stop();
+  const { store, target } = scenario;
+  await store.remove(verificationKey(await scenario.timeline()));
   const flags = new FlagSet(backupDirectoryFlags);
-  flags.set("dir", scenario.target.url);
-  const newest = async (cluster: object = {}) =>
-    (await readBackups(new NodeDisk(mute), flags, { clusterId: undefined, revision, ...cluster })).newest?.createdAt;
-  const record = async (nowMs: number, ...problems: string[]) =>
-    recordVerification(scenario.store, await scenario.timeline(), { problems, notes: [] }, nowMs);
-  const tomorrow = Date.now() + 86_400_000;
-  await record(tomorrow);
-  expect(await newest()).toBe(tomorrow);
-  expect(await newest({ revision: revision + 1 })).toBeLessThanOrEqual(Date.now());
-  expect(await newest({ clusterId: "1" })).toBeUndefined();
-  const read = () => readBackups(new NodeDisk(mute), flags, { clusterId: undefined, revision });
-  expect((await read()).newest?.isUncompared).toBe(false);
-  const [base] = (await listBasesFolder(scenario.store, await scenario.timeline())).bases;
-  await putJson(scenario.store, `${base.key}.json`, {
-    ...(await getMetadata(scenario.store, base.key)),
-    uncompared: true,
-  });
-  expect((await read()).newest?.isUncompared).toBe(true);
+  flags.set("dir", target.url);
+  const read = (cluster: object = {}) =>
+    readBackups(new NodeDisk(mute), flags, { clusterId: undefined, revision, ...cluster });
+  const concerns = async (laterMs = 0, cluster: object = {}): Promise<string[]> =>
+    Array.from(concernsOf((await read(cluster)).summary!, Date.now() + laterMs, dayMs), ({ text }) =>
+      text.replace(target.url, "X"),
+    );
+  expect((await read()).summary).toMatchObject({ latest: { verdict: "unchecked" }, good: undefined });
+  expect(await concerns()).toEqual(["X has not been verified"]);
+  await scenario.succeed("backup", "verify", target.url);
+  const verification = { hasFailed: false, restoreMs: expect.any(Number) as number };
+  expect((await read()).summary).toMatchObject({ latest: { verdict: "good" }, good: { revision }, verification });
+  expect(await concerns()).toEqual([]);
+  expect((await read({ revision: revision + 2 })).summary?.lag).toMatchObject({ revisions: 2, isContinuous: true });
+  expect(await concerns(2 * dayMs, { revision: revision + 2 })).toContain("the newest tested state in X is 2 days old");
+  expect(await concerns(0, { clusterId: "1" })).toEqual(["X has no tested state of this cluster"]);
+  const base = (await scenario.bases()).at(-1)!;
+  await putJson(store, `${base.key}.json`, { ...(await getMetadata(store, base.key)), uncompared: true });
+  expect((await read()).summary?.latest).toMatchObject({ verdict: "unchecked", reason: /no peer/ });
   const denied = vi.spyOn(DirectoryStore.prototype, "children").mockRejectedValue(new StoreError("denied", false));
-  expect(await read()).toMatchObject({ newest: undefined, readError: "denied" });
+  expect(await read()).toEqual({ path: target.url, readError: "denied" });
   denied.mockRestore();
-  await record(tomorrow + 1, "a segment is corrupt");
-  expect(await newest()).toBeUndefined();
+  await recordVerification(
+    store,
+    await scenario.timeline(),
+    { problems: ["a segment is corrupt"], notes: [] },
+    Date.now(),
+  );
+  expect(await concerns()).toEqual(["the last verification of X failed"]);
+});
+
+test("the loss of the newest segments is noticed if a verification has replayed them", async () => {
+  await scenario.start();
+  await scenario.write("a");
+  const revision = await scenario.write("b");
+  await scenario.stop();
+  await scenario.succeed("backup", "verify", scenario.target.url);
+  await scenario.store.remove((await scenario.segmentOf(revision)).key);
+  expect(await scenario.fail("backup", "verify", scenario.target.url)).toContain("is missing from");
+  expect(await scenario.succeed("backup", "list", `--dir=${scenario.target.url}`)).toContain("Latest state: bad");
+  const [choice] = choicesIn(await scenario.failToRestore());
+  expect(await scenario.restoredKeys(...choice)).toEqual(["a"]);
 });
 
 test("a verification passes whenever the retention deletes during it", async () => {

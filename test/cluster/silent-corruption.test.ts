@@ -5,7 +5,8 @@
 import { afterEach, expect, test, vi } from "vitest";
 import { AlarmType } from "../../src/alarm/alarm-store.ts";
 import { saveBackup } from "../../src/cli/quorate/backup/save.ts";
-import { readBackupDirectory } from "../../src/cli/quorate/doctor/backup-directory.ts";
+import { DirectoryStore } from "../../src/backup/store/directory-store.ts";
+import { readBackupStatus } from "../../src/offline/restore/backup-status.ts";
 import { methods } from "../../src/client/methods.ts";
 import { slicerOf } from "../../src/platform/slicer.ts";
 import { replaceMember } from "../../src/repair/replace-member.ts";
@@ -332,10 +333,11 @@ test("`backup save` removes older backups only if a hash comparison has complete
   expect((await backUp()).removed).toHaveLength(2);
 });
 
-test("`backup save` keeps no additional backup if the next one might not fit", async () => {
+test("`backup save` keeps only the compared backup besides if the next one might not fit", async () => {
   await start();
-  const { name } = await backUp();
+  await backUp();
   compactAfterEachSnapshot(1);
+  const { name } = await backUp(() => writeAndCompact(1));
   vi.spyOn(fleet.machine("m1").platform!.disk, "volume").mockImplementation((path?: string) =>
     Promise.resolve(path === "/backups" ? { freeBytes: 100 << 20, totalBytes: 1 << 30 } : undefined),
   );
@@ -450,7 +452,11 @@ test("a dispute does not end because the peers stop providing hashes", async () 
   const intact = await backUp();
   flip("m1");
   expect(await backUp()).toMatchObject({ isDisputed: true, removed: [] });
-  expect(readBackupDirectory(fleet.diskOf("m1"), "/backups", undefined).newest?.name).toBe(intact.name);
+  const store = new DirectoryStore(member("m1").platform, "/backups");
+  const status = await fleet.run(
+    readBackupStatus(store, { clusterId: undefined, revision: undefined, nowMs: 0, readsBack: true }),
+  );
+  expect(status).toMatchObject({ latest: { verdict: "bad" }, good: { timeMs: Date.parse(intact.facts.createdAt) } });
   const { isDisputed, removed } = await backUp(() => Promise.reject(new Error("connection refused")));
   expect(isDisputed).toBe(true);
   expect(removed).not.toContain(intact.name);

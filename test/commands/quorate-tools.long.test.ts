@@ -34,8 +34,10 @@ test("a backup is verified, listed, and restorable with etcdutl", () => {
   expect(saved.stdout).toMatch(
     /^Saved etcd-\S+-r4\.db \(.*not encrypted\)\nVerified: a restored copy has HashKV \d+ at/,
   );
-  const [name] = readdirSync(join(folder, "plain"));
-  expect(run("quorate", "backup", "list", "--dir=plain").stdout).toMatch(new RegExp(`^${name}, 4, .*, false, 20`));
+  const name = readdirSync(join(folder, "plain")).find((file) => file.endsWith(".db"))!;
+  expect(run("quorate", "backup", "list", "--dir=plain").stdout).toMatch(
+    new RegExp(`^Newest good point: revision 4 [^]*^${name} +4 .* false +20.* good$`, "m"),
+  );
   expect(run("quorate", "backup", "list", "--dir=plan")).toEqual({
     code: 1,
     stdout: "",
@@ -132,9 +134,7 @@ test("preflight requires a backup and reports each check", () => {
   expect(without.stdout).toContain(
     "FAIL  no backup is known: take one (quorate backup save), and pass its directory in --dir\n",
   );
-  expect(run("quorate", "preflight", "--dir=empty").stdout).toContain(
-    "FAIL  empty holds no verified backup of this cluster",
-  );
+  expect(run("quorate", "preflight", "--dir=empty").stdout).toContain("FAIL  there is no directory empty");
   expect(run("quorate", "backup", "save", "--dir=before").code).toBe(0);
   const ready = run("quorate", "preflight", "--dir=before", "--downgrade-to=3.5");
   expect(ready.code, ready.stdout).toBe(0);
@@ -144,12 +144,14 @@ test("preflight requires a backup and reports each check", () => {
     "warn  1 member(s): the cluster loses quorum while one is down",
     `ok    ${server.endpoint} is serving; version 3.6.18, storage 3.6.0`,
     expect.stringMatching(/^ok {4}all members follow the leader [0-9a-f]+$/),
-    expect.stringMatching(/^ok {4}the newest verified backup, etcd-\S+\.db, is \S+ old$/),
+    expect.stringMatching(
+      /^ok {4}the backup in before: newest good point: revision \d+ .*; latest state: good; .*: none; .* a restore took /,
+    ),
     "ok    the cluster, at 3.6, can be downgraded to 3.5",
     "",
   ]);
   const strict = run("quorate", "preflight", "--dir=before", "--max-backup-age=-1s", "--downgrade-to=3.3");
-  expect(strict.stdout).toMatch(/^FAIL {2}the newest verified backup, .* old, more than -1s$/m);
+  expect(strict.stdout).toMatch(/^FAIL {2}the newest tested state in the backup in before is .* old: the limit is /m);
   expect(strict.stdout).toMatch(
     /^FAIL {2}the cluster cannot be downgraded to 3\.3: etcdserver: invalid downgrade target/m,
   );

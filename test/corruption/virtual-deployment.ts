@@ -5,7 +5,8 @@
 import { type Undo, wrap } from "../../sim/world/wrap.ts";
 import { Url } from "../../src/base/url.ts";
 import { saveBackup } from "../../src/cli/quorate/backup/save.ts";
-import { readBackupDirectory } from "../../src/cli/quorate/doctor/backup-directory.ts";
+import { DirectoryStore } from "../../src/backup/store/directory-store.ts";
+import { readBackupStatus } from "../../src/offline/restore/backup-status.ts";
 import { ClientError } from "../../src/client/client-error.ts";
 import { methods } from "../../src/client/methods.ts";
 import { Client } from "../../src/client/tools/client.ts";
@@ -155,11 +156,12 @@ class VirtualDeployment implements Deployment {
     const observation = await inspector.observe();
     const consistency = await inspector.compare(observation, { scansUpstream });
     inspector.close();
-    const { disk, path } = this.backups;
-    return diagnose(observation, {
-      consistency,
-      backupDirectory: checksBackups ? readBackupDirectory(disk, path, undefined) : undefined,
-    });
+    if (!checksBackups) return diagnose(observation, { consistency });
+    const { path } = this.backups;
+    const options = { clusterId: undefined, revision: undefined, nowMs: observation.at, readsBack: true };
+    const summary = await readBackupStatus(new DirectoryStore(this.#outside, path), options);
+    const { retained, untilCompared } = summary;
+    return diagnose(observation, { consistency, backupDirectory: { path, summary, retained, untilCompared } });
   }
 
   async paste(command: string): Promise<void> {

@@ -153,10 +153,10 @@ test("stale backups are reported for a directory and for a member's schedule", a
     "--quorate-backup-schedule=0 0 29 2 *",
     `--quorate-backup-dir=${directory}`,
   );
-  const none = { summary: `${directory} has no verified backup of this cluster` };
+  const none = { summary: `The backup in ${directory} has no tested state of this cluster` };
   await shell.paste(await expectFindings("stale-backup", [none], endpoint, `--dir=${directory}`), "stale-backup");
   await expectFindings("stale-backup", [], endpoint, `--dir=${directory}`);
-  const old: unknown = expect.stringMatching(/^The newest verified backup in .* old$/);
+  const old: unknown = expect.stringMatching(/^The newest tested state in .* old$/);
   const stale = [{ summary: "default has not completed a scheduled backup", members: ["default"] }, { summary: old }];
   await expectFindings("stale-backup", stale, endpoint, `--dir=${directory}`, "--max-backup-age=1s");
 });

@@ -338,6 +338,24 @@ export const alertCases: readonly AlertCase[] = [
       [verified]: steady(100),
     },
   ),
+  alertCase(
+    "BackupUnverified",
+    verified,
+    [1, 2 * day],
+    {},
+    { quorate_backup_base_last_success_timestamp_seconds: steady(3 * day) },
+  ),
+  // It has never been verified.
+  alertCase(
+    "BackupUnverified",
+    "quorate_backup_window_start_timestamp_seconds",
+    [1, 2 * day],
+    {},
+    {
+      quorate_backup_base_last_success_timestamp_seconds: steady(3 * day),
+      [verified]: steady(0),
+    },
+  ),
   alertCase("ScheduledBackupFailed", 'quorate_backup_runs_total{result="failure"}', ["0+0x30 1+0x9", 0], {
     ...a,
     result: "failure",

@@ -107,7 +107,7 @@ for (const release of releasesOr("3.7")) {
       const repository = join(cluster.learnerDir, "../continuous");
       learner = await cluster.startLearner({ ETCD_QUORATE_BACKUP_URL: repository });
       const output = await eventually("the learner uploads", () => outputOf(continuous));
-      expect(output).toMatch(/^Uploaded [^]*^ok +the newest verified backup, timelines\//m);
+      expect(output).toMatch(/^Uploaded [^]*^ok +the backup in continuous: .*; last verification: 20/m);
       const { findings } = JSON.parse((await run("quorate doctor --dir continuous -w json")).stdout) as Diagnosis;
       expect(findings.map(({ check }) => check)).not.toContain("stale-backup");
     });

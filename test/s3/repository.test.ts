@@ -8,6 +8,7 @@ import { createServer } from "node:tls";
 import { generateIdentity, identityToRecipient } from "age-encryption";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
 import { parseLocation } from "../../src/backup/store/location.ts";
+import { HarmedHistory, historiesOf } from "../backup/harmed-history.ts";
 import { testRecurringFailures } from "../backup/recurring-failures.ts";
 import { Scenario, type Target } from "../backup/scenario.ts";
 import { CertificateAuthority } from "../support/certificates.ts";
@@ -57,6 +58,9 @@ describe.each(serverNames)("%s", (name) => {
       scenario = await Scenario.create(newTarget);
     });
     afterEach(() => scenario.close());
+
+    const histories = historiesOf(1).filter(({ isEncrypted, fault }) => !isSample || (isEncrypted && fault === "none"));
+    test.each(histories)("every command agrees on %o", (options) => new HarmedHistory(scenario, options).run());
 
     const quorate = (args: readonly string[], env: Record<string, string> = {}) =>
       runAsync(program("quorate"), args, { ...awsEnvironment, ...env });
@@ -145,9 +149,11 @@ describe.each(serverNames)("%s", (name) => {
         const run = async (...args: string[]) =>
           (await quorate([...args, ...flags, `--dir=${url}`], { ETCDCTL_ENDPOINTS: member.endpoint })).stdout;
         await eventually("the backup is verified", () => scenario.succeed("backup", "verify", url));
-        expect(await run("preflight")).toMatch(/^ok +the newest verified backup, timelines\//m);
-        await run("backup", "save");
-        expect(await run("preflight")).toMatch(/^ok +the newest verified backup, etcd-/m);
+        expect(await run("preflight")).toMatch(/^ok +the backup in .*; last verification: 20/m);
+        const [, revision] = /at revision (\d+)/.exec(await run("backup", "save")) ?? [];
+        expect(await run("preflight")).toMatch(
+          new RegExp(`^ok +the backup in .*: newest good point: revision ${revision} `, "m"),
+        );
       } finally {
         await member.stop();
       }

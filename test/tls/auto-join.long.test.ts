@@ -1,5 +1,5 @@
 /** docs/operations/auto-join.md on three members with mutual TLS. The orders of faults are in sim/auto-join. */
-import { readdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { generateX25519Identity, identityToRecipient } from "age-encryption";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
@@ -143,6 +143,15 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("--quorate-auto-join"
     await cluster.start([0], { flags });
     for (const member of others) await member.ready();
     expect(await get(cluster.connect(1), "key")).toBe("new");
+  });
+
+  test("members that are to restore wait for a backup directory that does not exist", async () => {
+    const repository = join(cluster.folder, "unmounted");
+    const flags = [`--quorate-backup-url=${repository}`, "--quorate-auto-join-restore"];
+    const members = all.map((index) => cluster.launch(index, { flags }));
+    for (const member of members) expect(await member.waitForLine(`${repository} does not exist`)).toBe(true);
+    mkdirSync(repository);
+    for (const member of members) await member.ready();
   });
 
   test("after the loss of all volumes, the members restore an encrypted backup only when told to", async () => {

@@ -1,5 +1,5 @@
 /** Guarantees 1, 2, 3 and 5 of decision 0023, with upstream etcd. */
-import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { Metrics } from "../../../src/base/metrics-reader.ts";
@@ -12,6 +12,7 @@ import {
   RequestOp,
 } from "../../../src/wire/gen/etcdserverpb/rpc.ts";
 import { PutRequest, TxnRequest } from "../../../src/wire/gen/etcdserverpb/rpc.ts";
+import { choicesIn } from "../../backup/scenario.ts";
 import { bytes, put, withClient } from "../../support/client.ts";
 import type { ClusterMember } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
@@ -168,9 +169,13 @@ for (const release of releasesOr("3.7")) {
       const target = [`--to-revision=${revision}`, `--data-dir=${join(site.cluster.folder, "unconfirmed")}`];
       const refused = await site.run("restore", `--from=${site.repository}`, ...target);
       expect(refused.code).toBe(1);
-      rmSync(/by deleting (\S+\.note)/.exec(refused.stderr)![1]);
-      const accepted = await site.run("restore", `--from=${site.repository}`, ...target);
-      expect(accepted).toMatchObject({ code: 0, stderr: expect.stringContaining("differed from the member's state") });
+      const accepted = await site.run(
+        "restore",
+        `--from=${site.repository}`,
+        ...target,
+        ...choicesIn(refused.stderr)[0],
+      );
+      expect(accepted).toMatchObject({ code: 0, stderr: expect.stringContaining("had another hash than the member") });
     });
   });
 }
