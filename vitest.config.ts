@@ -10,7 +10,7 @@ import { reportersFor } from "./test/support/skip-check.ts";
 const program = (name: string): string => join(import.meta.dirname, "bin", name);
 
 const common = {
-  experimental: { fsModuleCache: true },
+  fsModuleCache: true,
   setupFiles: ["test/support/verify.ts", "test/support/equal-bytes.ts", "test/support/fixed-seed.ts"],
   testTimeout: 300_000,
   hookTimeout: 120_000,

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { fullOr } from "../../test/support/counts.ts";
 import type { FailureReason, KvRequest, Operation, Outcome, Request, Result } from "../history/history.ts";
@@ -87,7 +87,7 @@ test("a range inside a transaction must return the pairs of its revision", () =>
   expect(checkersOf(...writes, read("2"))).toEqual(["stale reads"]);
 });
 
-test("every history of the model is linearizable, however its errors overlap other operations", () => {
+test("every history of the model is linearizable, however its errors overlap other operations", async () => {
   const revision = fc.integer({ min: 1, max: 8 });
   const request = fc.oneof(
     fc.constantFrom<Request>(put("1"), put("2", "7"), touch, { kind: "delete", key: "a" }, grant, revoke),
@@ -95,7 +95,7 @@ test("every history of the model is linearizable, however its errors overlap oth
     revision.chain((at) => fc.constantFrom(getAt(at), txn(getAt(at), put("4", "7")), compact(at))),
   );
   const margin = fc.double({ min: 0.1, max: 4, noNaN: true });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(request, margin, margin, fc.nat(4)), { maxLength: 20, size: "max" }), (steps) => {
       const model = new EtcdModel();
       const operations = steps.map(([each, before, after, roll], at) => {

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { fullOr } from "../../test/support/counts.ts";
 import type { Operation, Outcome, Request, Result } from "../history/history.ts";
@@ -201,8 +201,8 @@ const request: fc.Arbitrary<Request> = fc.oneof(
   }),
 );
 
-test("every history generated from the model is linearizable", () => {
-  fc.assert(
+test("every history generated from the model is linearizable", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.tuple(fc.nat(3), request, fc.boolean()), { maxLength: 40 }), (requests) => {
       expect(checkLinearizability(simulate(requests)).kind).toBe("linearizable");
     }),
@@ -210,8 +210,8 @@ test("every history generated from the model is linearizable", () => {
   );
 });
 
-test("a history in which one response is changed is not linearizable", () => {
-  fc.assert(
+test("a history in which one response is changed is not linearizable", async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.tuple(fc.nat(3), request, fc.constant(false)), { minLength: 2, maxLength: 25 }),
       fc.nat(),

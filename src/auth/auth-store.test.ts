@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeEach, describe, expect, test } from "vitest";
 import { MemoryBackend } from "../../test/support/memory-backend.ts";
 import { runToCompletion } from "../base/steps.ts";
@@ -310,8 +310,8 @@ const actions: Readonly<Record<Step[0], (user: string, role: string) => void>> =
   revoke: (user, role) => store.revokeRole({ name: user, role }),
 };
 
-test("any sequence of changes matches the reference model, also after reopening the database", () => {
-  fc.assert(
+test("any sequence of changes matches the reference model, also after reopening the database", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       backend = new MemoryBackend();
       store = open();

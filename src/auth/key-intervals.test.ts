@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { fullOr } from "../../test/support/counts.ts";
 import { runToCompletion, WorkMeter } from "../base/steps.ts";
@@ -36,16 +36,16 @@ const isIn = (candidate: string, [start, end]: readonly [string, string]): boole
   return candidate >= start && (end === "\0" || candidate < end);
 };
 
-test("a key is permitted if any permission contains it", () => {
-  fc.assert(
+test("a key is permitted if any permission contains it", async () => {
+  await fc.assert(
     fc.property(fc.array(range, { maxLength: 8 }), fc.constantFrom(...universe), (ranges, candidate) => {
       expect(granted(...ranges).hasKey(bytes(candidate))).toBe(ranges.some((each) => isIn(candidate, each)));
     }),
   );
 });
 
-test("a range is permitted if all its keys are, even by different permissions", () => {
-  fc.assert(
+test("a range is permitted if all its keys are, even by different permissions", async () => {
+  await fc.assert(
     fc.property(fc.array(range, { maxLength: 8 }), range, (ranges, [start, end]) => {
       fc.pre(end !== "");
       // An open-ended range also contains keys after all test keys.

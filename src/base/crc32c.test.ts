@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { revertCrc32c, updateCrc32c } from "./crc32c.ts";
 
@@ -17,8 +17,8 @@ test("matches the standard check value and the vectors of RFC 3720 B.4", () => {
   expect(updateCrc32c(0, new Uint8Array(0))).toBe(0);
 });
 
-test("any split into chunks matches a bitwise reference implementation", () => {
-  fc.assert(
+test("any split into chunks matches a bitwise reference implementation", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 2_000 }), fc.nat(2_000), fc.nat(2_000), (bytes, a, b) => {
       const first = Math.min(a, b, bytes.length);
       const second = Math.min(Math.max(a, b), bytes.length);
@@ -48,8 +48,8 @@ test("a large range at any offset has the same checksum as its small chunks", ()
   }
 });
 
-test("revertCrc32c inverts updateCrc32c", () => {
-  fc.assert(
+test("revertCrc32c inverts updateCrc32c", async () => {
+  await fc.assert(
     fc.property(fc.nat(0xffff_ffff), fc.uint8Array({ maxLength: 100 }), (before, bytes) => {
       expect(revertCrc32c(updateCrc32c(before, bytes), bytes)).toBe(before);
     }),

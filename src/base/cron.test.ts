@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { parseCron } from "./cron.ts";
 
@@ -71,7 +71,7 @@ test("invalid expressions are rejected with the name of the field", () => {
   expect(() => parseCron("* 24 * * *")).toThrow('"24" is not a valid hour: expected 0-23');
 });
 
-test("the next time is the first minute that matches", () => {
+test("the next time is the first minute that matches", async () => {
   const list = (max: number) =>
     fc.oneof(
       fc.constant("*"),
@@ -79,7 +79,7 @@ test("the next time is the first minute that matches", () => {
       fc.uniqueArray(fc.integer({ min: 0, max }), { minLength: 1, maxLength: 3 }).map((values) => values.join(",")),
     );
   const afters = fc.integer({ min: 0, max: 4_000_000_000_000 });
-  fc.assert(
+  await fc.assert(
     fc.property(list(59), list(23), list(6), afters, (minute, hour, weekday, after) => {
       const next = parseCron(`${minute} ${hour} * * ${weekday}`).next(after) ?? 0;
       const matches = (field: string, value: number): boolean =>

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { formatDuration, parseDuration } from "./duration.ts";
 
@@ -38,8 +38,8 @@ test.each([
   expect(formatDuration(ms)).toBe(text);
 });
 
-test("parseDuration inverts formatDuration", () => {
-  fc.assert(
+test("parseDuration inverts formatDuration", async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 0, max: 10_000_000_000 }), (ms) => {
       expect(parseDuration(formatDuration(ms))).toBeCloseTo(ms, 3);
     }),

@@ -1,4 +1,4 @@
-import nativePath, { normalize, parse, type PlatformPath, sep } from "node:path";
+import nativePath, { normalize, parse, sep } from "node:path";
 
 /**
  * Normalizes a file path like Go's `filepath.Clean`, without a trailing slash. Only a normalized path can be compared
@@ -14,7 +14,7 @@ export function normalizeFilePath(path: string): string {
  *
  * @param syntax - `path.win32` or `path.posix`, instead of this system's.
  */
-export function containsPath(directory: string, path: string, syntax: PlatformPath = nativePath): boolean {
+export function containsPath(directory: string, path: string, syntax = nativePath): boolean {
   const route = syntax.relative(directory, path);
   // On Windows, no relative path leads to another drive or server.
   return !syntax.isAbsolute(route) && route.split(syntax.sep)[0] !== "..";

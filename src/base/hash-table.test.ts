@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test, vi } from "vitest";
 import { HashTable } from "./hash-table.ts";
 
@@ -41,9 +41,9 @@ const hashes: Record<string, (key: number) => number> = {
   "equal in their lower bits": (key) => (mixed(key) & 0xffff_0000) >>> 0,
 };
 
-test.each(Object.keys(hashes))("the table finds exactly the keys it contains, with hashes %s", (name) => {
+test.each(Object.keys(hashes))("the table finds exactly the keys it contains, with hashes %s", async (name) => {
   const key = fc.integer({ min: 1, max: 200 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.boolean(), fc.array(fc.tuple(fc.boolean(), key), { maxLength: 400 }), (isLoaded, steps) => {
       const numbers = new Numbers(hashes[name]);
       const present = new Set<number>();

@@ -252,7 +252,7 @@ test("the client handles the Node.js server's responses, statuses, plain HTTP er
   const server = http2.createServer();
   const sessions = new Set<http2.ServerHttp2Session>();
   server.on("session", (session) => sessions.add(session));
-  server.on("stream", (stream, headers) => {
+  server.on("stream", (stream: http2.ServerHttp2Stream, headers) => {
     const parts: Buffer[] = [];
     stream.on("error", () => undefined);
     stream.on("data", (part: Buffer) => parts.push(part));

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeEach, expect, test } from "vitest";
 import { fullOr } from "../../test/support/counts.ts";
 import { ManualClock } from "../../test/support/manual-clock.ts";
@@ -16,8 +16,8 @@ beforeEach(() => {
   new MessageReader(1 << 20).push(Uint8Array.of(0, 0, 8, 0, 0, 1), 0, 6, sink);
 });
 
-test("property: messages are reassembled however the input is split", () => {
-  fc.assert(
+test("property: messages are reassembled however the input is split", async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.uint8Array({ maxLength: 300 }), { maxLength: 6 }),
       fc.array(fc.integer({ min: 1, max: 50 }), { minLength: 1, maxLength: 10 }),
@@ -85,8 +85,8 @@ test("grpc-timeout parses in every unit, and invalid values get grpc-go's messag
   ]);
 });
 
-test("property: a formatted timeout is never shorter than requested, nor much longer", () => {
-  fc.assert(
+test("property: a formatted timeout is never shorter than requested, nor much longer", async () => {
+  await fc.assert(
     fc.property(fc.double({ min: 0.001, max: 1e11, noNaN: true }), (ms) => {
       const parsed = parseTimeout(formatTimeout(ms)) as number;
       expect(parsed).toBeGreaterThanOrEqual(ms * (1 - 1e-9));
@@ -95,8 +95,8 @@ test("property: a formatted timeout is never shorter than requested, nor much lo
   );
 });
 
-test("property: grpc-message encoding is printable ASCII and round-trips", () => {
-  fc.assert(
+test("property: grpc-message encoding is printable ASCII and round-trips", async () => {
+  await fc.assert(
     fc.property(fc.string({ unit: "grapheme" }), (text) => {
       const encoded = encodeMessage(text);
       expect(encoded).toMatch(/^[\x20-\x7e]*$/);
@@ -122,7 +122,7 @@ test("without an open stream, pings are allowed only every two hours", () => {
 
 test("property: deadlines expire once, not early, at most two steps late; removed ones never", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(fc.record({ afterMs: fc.integer({ min: 1, max: 30_000 }), removed: fc.boolean() }), { maxLength: 40 }),
       async (entries) => {
         const clock = new ManualClock();

@@ -19,7 +19,7 @@ async function start(): Promise<number> {
   };
   const http = new HttpServer({ clock: new NodeClock(), handlers: new Map(), prefixes: [["/", echo]] });
   const listener = createServer((socket) =>
-    socket.once("data", (chunk) => {
+    socket.once("data", (chunk: Buffer) => {
       socket.pause();
       http.handleSocket(socket, chunk);
     }),
@@ -36,7 +36,7 @@ async function start(): Promise<number> {
 async function send(port: number, chunks: readonly string[]): Promise<[string, string]> {
   const socket = connect({ port, host: "127.0.0.1", noDelay: true });
   let received = "";
-  socket.on("data", (chunk) => (received += chunk.toString()));
+  socket.on("data", (chunk: Buffer) => (received += chunk.toString()));
   const closed = new Promise<void>((resolve) => socket.on("close", () => resolve()));
   for (const part of chunks) {
     await new Promise<void>((resolve) => socket.write(part, () => resolve()));

@@ -81,7 +81,7 @@ async function openConnection(firstBytes: string): Promise<TestConnection> {
     },
   };
   // Like a member's listeners, which read the first bytes to detect the protocol.
-  accepted.once("data", (chunk) => http.handleSocket(accepted.pause(), chunk));
+  accepted.once("data", (chunk: Buffer) => http.handleSocket(accepted.pause(), chunk));
   await connection.send(firstBytes);
   return connection;
 }

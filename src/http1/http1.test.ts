@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { headBytesMax } from "./limits.ts";
 import { BodyReader, requestFraming, responseFraming, writeChunkHeader, writeChunkTail, type Framing } from "./body.ts";
@@ -92,9 +92,9 @@ test("the body's framing follows from Transfer-Encoding, Content-Length and the 
   expect(() => requestFraming(fields(["transfer-encoding", "gzip"]))).toThrow(HttpSyntaxError);
 });
 
-test("chunked encoding round-trips however the input is split", () => {
+test("chunked encoding round-trips however the input is split", async () => {
   const payloads = fc.array(fc.string({ unit: "binary-ascii", minLength: 1, maxLength: 400 }), { maxLength: 6 });
-  fc.assert(
+  await fc.assert(
     fc.property(payloads, fc.integer({ min: 1, max: 50 }), (texts, segmentBytes) => {
       const chunks = texts.map((text) => {
         const buffer = new Uint8Array(10 + text.length + 2);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { fullOr } from "../../test/support/counts.ts";
 import { ConnectionError, ErrorCode } from "./error-code.ts";
@@ -105,12 +105,12 @@ test("the encoder writes the bytes of RFC 7541 C.4", () => {
 const byteString = fc.uint8Array({ maxLength: 60 }).map((bytes) => Buffer.from(bytes).toString("latin1"));
 const fieldName = fc.constantFrom(":path", ":authority", "te", "cookie", "x-a", "x-b", "grpc-timeout", "token");
 
-test("property: header lists round-trip across any sequence of table size changes", () => {
+test("property: header lists round-trip across any sequence of table size changes", async () => {
   const step = fc.record({
     fields: fc.array(fc.tuple(fieldName, fc.oneof(byteString, fc.constantFrom("a", "b"))), { maxLength: 12 }),
     limits: fc.array(fc.integer({ min: 0, max: 5000 }), { maxLength: 3 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
       const encoder = new HpackEncoder();
       const decoder = new HpackDecoder({ maxListSize: largeLimit });
@@ -125,8 +125,8 @@ test("property: header lists round-trip across any sequence of table size change
   );
 });
 
-test("property: Huffman coding round-trips, and huffmanSize predicts the encoded size", () => {
-  fc.assert(
+test("property: Huffman coding round-trips, and huffmanSize predicts the encoded size", async () => {
+  await fc.assert(
     fc.property(byteString, (text) => {
       const target = new Uint8Array(huffmanSize(text) + 1);
       const end = huffmanEncode(text, target, 1);
@@ -138,8 +138,8 @@ test("property: Huffman coding round-trips, and huffmanSize predicts the encoded
   );
 });
 
-test("property: arbitrary bytes either decode or end with COMPRESSION_ERROR", () => {
-  fc.assert(
+test("property: arbitrary bytes either decode or end with COMPRESSION_ERROR", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.uint8Array({ maxLength: 80 }), { maxLength: 5 }), (blocks) => {
       const decoder = new HpackDecoder({ maxListSize: largeLimit });
       try {

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { fullOr } from "../../test/support/counts.ts";
 import { Attachments, noLease } from "./attachments.ts";
@@ -27,7 +27,7 @@ test("a lease that reuses a slot inherits no keys", () => {
   expect([[...table.attachments.itemsOf(slot)], table.attachments.ownerOf(9)]).toEqual([[], noLease]);
 });
 
-test("attachments match a reference model, for leases with few items and with many", () => {
+test("attachments match a reference model, for leases with few items and with many", async () => {
   const run = fc.record({ first: fc.nat(100), count: fc.nat(150), stride: fc.nat(3), slot: fc.nat(3) });
   const property = fc.property(fc.array(run, { minLength: 10, maxLength: 30 }), (runs) => {
     const attachments = new Attachments();
@@ -45,5 +45,5 @@ test("attachments match a reference model, for leases with few items and with ma
       }
     }
   });
-  fc.assert(property, { seed: 1, numRuns: fullOr(40, 10) });
+  await fc.assert(property, { seed: 1, numRuns: fullOr(40, 10) });
 });

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { Store } from "../mvcc/store.ts";
 import { runToCompletion } from "../base/steps.ts";
@@ -158,9 +158,9 @@ test("leases are listed by expiry time, and the keys of a lease in byte order", 
   expect(runToCompletion(lessor.keysOf(1n))).toEqual([new Uint8Array([3]), new Uint8Array([200])]);
 });
 
-test("the heap returns entries by due time after any sequence of inserts, reschedules and removals", () => {
+test("the heap returns entries by due time after any sequence of inserts, reschedules and removals", async () => {
   const step = fc.record({ entry: fc.nat(9), due: fc.nat(50), remove: fc.boolean() });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const heap = new DueHeap();
       const model = new Map<number, number>();

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { fullOr } from "../../test/support/counts.ts";
 import { historyOf } from "../../test/support/history.ts";
@@ -167,8 +167,8 @@ const command = fc.oneof(
   { weight: 1, arbitrary: fc.record({ kind: fc.constant("reopen" as const) }) },
 );
 
-test("the store matches the reference model, with sliced compactions between writes and across reopening", () => {
-  fc.assert(
+test("the store matches the reference model, with sliced compactions between writes and across reopening", async () => {
+  await fc.assert(
     fc.property(fc.array(command, { maxLength: 80 }), (commands) => {
       const sliced = new MemoryBackend();
       const unslicedBackend = new MemoryBackend();
@@ -262,7 +262,7 @@ test("a compaction makes older revisions unreadable immediately, and commits its
   expect(backend.rows.map(({ main }) => main)).toEqual([4]);
 });
 
-test("a compaction keeps the same revisions, and has another hash, if a bit in a row's key has flipped", () => {
+test("a compaction keeps the same revisions, and has another hash, if a bit in a row's key has flipped", async () => {
   const transactions = fc.array(fc.uniqueArray(fc.nat(30), { minLength: 1 }), { minLength: 1, maxLength: 40 });
   const compacted = (writes: number[][], corruptRow?: number) => {
     const backend = new MemoryBackend();
@@ -276,7 +276,7 @@ test("a compaction keeps the same revisions, and has another hash, if a bit in a
     runCompactions(store, 7);
     return { rows: backend.rows.map(({ main, sub }) => [main, sub]), hash: store.compactionHashes[0].hash };
   };
-  fc.assert(
+  await fc.assert(
     fc.property(transactions, fc.nat(), (writes, row) => {
       const [intact, corrupt] = [compacted(writes), compacted(writes, row)];
       expect(intact.rows).toHaveLength(new Set(writes.flat()).size);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { fullOr } from "../../test/support/counts.ts";
 import { MemoryBackend } from "../../test/support/memory-backend.ts";
@@ -44,7 +44,7 @@ const step = fc.oneof(
   { weight: 5, arbitrary: fc.record({ kind: fc.constant("step" as const), units: fc.integer({ min: 5, max: 100 }) }) },
 );
 
-test("a stream returns the state at its start, regardless of writes and compactions between reads", () => {
+test("a stream returns the state at its start, regardless of writes and compactions between reads", async () => {
   const run = fc.property(
     fc.boolean(),
     fc.nat(3),
@@ -75,7 +75,7 @@ test("a stream returns the state at its start, regardless of writes and compacti
       expect([store.pendingCompactions, backend.openViews]).toEqual([0, 0]);
     },
   );
-  fc.assert(run, { numRuns: fullOr(100, 25) });
+  await fc.assert(run, { numRuns: fullOr(100, 25) });
 });
 
 test("a stream continues after a snapshot has replaced the database", () => {

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { RaftDecodeError } from "../wire/raft/reader.ts";
 import { createMessage, createSnapshot, EntryType, MessageType, type Entry, type Message } from "../wire/raft/types.ts";
@@ -99,8 +99,8 @@ const anyMessage: fc.Arbitrary<Message> = fc
   })
   .map((fields) => ({ ...createMessage(MessageType.App, local), from: remote, ...(fields as Partial<Message>) }));
 
-test("messages round-trip through the message codec, however the input is split", () => {
-  fc.assert(
+test("messages round-trip through the message codec, however the input is split", async () => {
+  await fc.assert(
     fc.property(fc.array(anyMessage, { maxLength: 6 }), fc.integer({ min: 1, max: 300 }), (messages, chunkSize) => {
       const bytes = encode(new MessageEncoder(), messages);
       expect(decode(new MessageDecoder(), bytes, chunkSize)).toEqual(messages);
@@ -140,8 +140,8 @@ const leaderAppends = fc
     return messages;
   });
 
-test("any sequence of appends round-trips through the append codec", () => {
-  fc.assert(
+test("any sequence of appends round-trips through the append codec", async () => {
+  await fc.assert(
     fc.property(leaderAppends, fc.integer({ min: 1, max: 300 }), (messages, chunkSize) => {
       const bytes = encode(new AppendEncoder(), messages);
       expect(decode(new AppendDecoder(local, remote), bytes, chunkSize)).toEqual(messages);
@@ -167,8 +167,8 @@ test("unknown kinds, sizes above the limit and malformed messages are rejected",
   expect(() => new MessageDecoder().push(hex("0000000000000002 ffff"), sink)).toThrow(RaftDecodeError);
 });
 
-test("arbitrary bytes either decode or fail with a decode or size error", () => {
-  fc.assert(
+test("arbitrary bytes either decode or fail with a decode or size error", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
       for (const decoder of [new AppendDecoder(local, remote), new MessageDecoder()]) {
         try {

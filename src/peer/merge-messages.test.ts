@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { createMessage, type Entry, EntryType, type Message, MessageType } from "../wire/raft/types.ts";
 import { mergeMessages } from "./merge-messages.ts";
@@ -46,8 +46,8 @@ test("other message types are not merged", () => {
   expect(mergeMessages(heartbeat, append(5, 1))).toBeUndefined();
 });
 
-test("merging preserves all entries and the latest commit index", () => {
-  fc.assert(
+test("merging preserves all entries and the latest commit index", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat({ max: 3 }), { minLength: 1, maxLength: 20 }), (counts) => {
       const queue: Message[] = [];
       let index = 0;

@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { ManualClock } from "../../test/support/manual-clock.ts";
 import { MemoryNetwork } from "../../test/support/memory-network.ts";
@@ -428,7 +428,7 @@ test("across any partitions, messages arrive intact and at most once, and the li
     { maxLength: 25 },
   );
   await fc.assert(
-    fc.asyncProperty(steps, fc.integer({ min: 1, max: 200 }), async (plan, chunkBytes) => {
+    fc.property(steps, fc.integer({ min: 1, max: 200 }), async (plan, chunkBytes) => {
       clock = new ManualClock();
       network = new MemoryNetwork(clock);
       network.chunkBytes = chunkBytes;
@@ -478,7 +478,7 @@ test("arbitrary input on the peer port delivers no Raft message, and the connect
   );
   const b = await start("b", idB);
   await fc.assert(
-    fc.asyncProperty(fc.array(requests, { minLength: 1, maxLength: 3 }), async (parts) => {
+    fc.property(fc.array(requests, { minLength: 1, maxLength: 3 }), async (parts) => {
       const connection = await network.host("x").connect({ host: "b", port: 2380 });
       let isClosed = false;
       connection.setHandlers({

@@ -1,8 +1,8 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { Inflights } from "./inflights.ts";
 
-test("the window matches a reference model for any sequence of adds and frees", () => {
+test("the window matches a reference model for any sequence of adds and frees", async () => {
   const commands = fc.array(
     fc.oneof(
       fc.record({ add: fc.integer({ min: 1, max: 3 }), bytes: fc.nat({ max: 40 }) }),
@@ -12,7 +12,7 @@ test("the window matches a reference model for any sequence of adds and frees", 
     ),
     { maxLength: 80 },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(
       commands,
       fc.integer({ min: 1, max: 9 }),

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import type { Entry, Snapshot } from "../wire/raft/types.ts";
 import { UnstableLog } from "./log-unstable.ts";
@@ -58,7 +58,7 @@ class Model {
   }
 }
 
-test("the unstable log matches the reference model", () => {
+test("the unstable log matches the reference model", async () => {
   const commands = fc.array(
     fc.oneof(
       fc.record({
@@ -77,7 +77,7 @@ test("the unstable log matches the reference model", () => {
     ),
     { maxLength: 40 },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(commands, (list) => {
       const log = new UnstableLog(5, silent);
       const model = new Model(5);

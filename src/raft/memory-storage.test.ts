@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { fullOr } from "../../test/support/counts.ts";
 import { type Entry, EntryType } from "../wire/raft/types.ts";
@@ -13,7 +13,7 @@ function describe(entries: readonly Entry[] | undefined): string[] | undefined {
   return entries?.map(({ type, term, index, data }) => [type, term, index, data.length, data[0], data.at(-1)].join());
 }
 
-test("archiving changes no result, and entries that were read survive the reuse of its blocks", () => {
+test("archiving changes no result, and entries that were read survive the reuse of its blocks", async () => {
   const sizes = fc.array(fc.constantFrom(0, 100, 30_000, 32_768, 32_769), { maxLength: 20 });
   const share = fc.double({ min: 0, max: 1, noNaN: true });
   const step = fc.record({ sizes, archived: share, compacted: share, low: share, bytesMax: fc.nat(200_000) });
@@ -38,7 +38,7 @@ test("archiving changes no result, and entries that were read survive the reuse 
     }
     for (const { entries, expected } of read) expect(describe(entries)).toEqual(expected);
   });
-  fc.assert(property, { seed: 1, numRuns: fullOr(60, 15) });
+  await fc.assert(property, { seed: 1, numRuns: fullOr(60, 15) });
 });
 
 test("an archived entry does not share the buffer that it arrived in", () => {

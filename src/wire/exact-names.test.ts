@@ -1,10 +1,10 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { decodeName, decodeWithNames, encodeName, encodeWithNames } from "./exact-names.ts";
 import { AuthUserGrantRoleRequest } from "./gen/etcdserverpb/rpc.ts";
 
-test("a name with arbitrary bytes survives encoding and decoding", () => {
-  fc.assert(
+test("a name with arbitrary bytes survives encoding and decoding", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200, size: "max" }), (bytes) => {
       const encoded = encodeWithNames(AuthUserGrantRoleRequest, { user: decodeName(bytes), role: "r" });
       const { user } = decodeWithNames(AuthUserGrantRoleRequest, encoded);

@@ -89,7 +89,7 @@ function runWithWatchdog(job: Job): Promise<boolean> {
       console.log(`${job.target}: ${report.inputs} inputs, ${report.accepted} accepted, from seed ${job.seed}`);
       end(true);
     });
-    worker.once("error", (error) =>
+    worker.once("error", (error: Error) =>
       fail(`${job.target}, seed ${words[1]}: ${error.stack ?? error.message}`, currentInput()),
     );
   });

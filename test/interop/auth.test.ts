@@ -5,7 +5,7 @@
  * Stored bcrypt hashes have a random salt, so the generated requests set precomputed hashes, which both store
  * unchanged.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { type Method, methods } from "../../src/client/methods.ts";
 import { GrpcClient } from "../../src/grpc/client.ts";
@@ -193,11 +193,11 @@ describe.skipIf(upstreamEtcd("3.6") === undefined)(
           await responseTo(upstream, request),
         );
       };
-      for (const request of fc.sample(authChanges, { numRuns: 600, seed })) await expectSame(request);
+      for (const request of await fc.sample(authChanges, { numRuns: 600, seed })) await expectSame(request);
       for (const request of setUp) await expectSame(request);
       for (const side of [upstream, quorate]) await logIn(side);
       await expectSame(["leaseGrant", { ID: 7n, TTL: 1000n }, "root"]);
-      for (const request of fc.sample(dataRequests, { numRuns: 1500, seed })) await expectSame(request);
+      for (const request of await fc.sample(dataRequests, { numRuns: 1500, seed })) await expectSame(request);
       await expectSame(["hashKv", {}, "root"]);
       await stop(upstream);
       await stop(quorate);
@@ -209,7 +209,7 @@ describe.skipIf(upstreamEtcd("3.6") === undefined)(
         await start(program("etcd"), "upstream"),
       ];
       for (const side of [upstreamOnQuorateDir, quorateOnUpstreamDir]) await logIn(side);
-      for (const request of fc.sample(dataRequests, { numRuns: 200, seed: seed + 1 })) {
+      for (const request of await fc.sample(dataRequests, { numRuns: 200, seed: seed + 1 })) {
         expect(await responseTo(quorateOnUpstreamDir, request), JSON.stringify(request, printable)).toEqual(
           await responseTo(upstreamOnQuorateDir, request),
         );

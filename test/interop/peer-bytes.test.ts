@@ -49,7 +49,7 @@ afterEach(async () => {
 
 async function relayTo(port: number, from: number, recordings: Recording[]): Promise<void> {
   const forward = (source: Socket, target: Socket, chunks: Buffer[]): void => {
-    source.on("data", (chunk) => {
+    source.on("data", (chunk: Buffer) => {
       chunks.push(chunk);
       target.write(chunk);
     });

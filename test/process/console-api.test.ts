@@ -1,5 +1,5 @@
 /** The console's API against a real member. test/console drives the page in a browser. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
@@ -53,7 +53,7 @@ test("the pages of a folder list each child once, with exact counts", async () =
   const names = fc.string({ unit: fc.constantFrom("a", "b", "/", "0", "\0", "\xff"), maxLength: 6, size: "max" });
   const keySets = fc.uniqueArray(names, { maxLength: 300, size: "max" });
   let run = 0;
-  const property = fc.asyncProperty(keySets, fc.integer({ min: 5, max: 60 }), async (keys, limit) => {
+  const property = fc.property(keySets, fc.integer({ min: 5, max: 60 }), async (keys, limit) => {
     const prefix = `/tree/${run++}/`;
     // A folder with more keys than one batch is skipped and counted separately.
     const large = ["a/", "ab/", "ab\xff/"].flatMap((folder) =>

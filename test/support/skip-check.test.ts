@@ -49,7 +49,7 @@ test("every kind of unlisted skip fails the run", () => {
 });
 
 test("a listed skip is printed with its reason, and a name filter is not a skip", () => {
-  const { code, stdout, stderr } = runInCi("--testNamePattern=^(runs|listed case)$");
+  const { code, stdout, stderr } = runInCi("--testNamePattern=^(runs|listed > case)$");
   expect(stdout).toContain("skipped sample.test.js > listed > case: a program is missing\n");
   expect(code, stderr).toBe(0);
 });

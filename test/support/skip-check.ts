@@ -43,8 +43,6 @@ class SkipCheck implements Reporter {
 
   /** vitest also reports the tests that `--testNamePattern` excludes as skipped. */
   #isSelected(test: TestCase): boolean {
-    const names = [test.name];
-    for (let { parent } = test; parent.type === "suite"; parent = parent.parent) names.unshift(parent.name);
-    return this.#vitest.config.testNamePattern?.test(names.join(" ")) ?? true;
+    return this.#vitest.config.testNamePattern?.test(test.fullName) ?? true;
   }
 }

@@ -2,7 +2,7 @@
  * The generated codecs are the reference for the hand-written codecs in `wire/hot`. This file converts generated
  * messages to the hot types, and generates arbitrary messages, so that tests can compare the two.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import * as pb from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { KeyValue } from "../../src/wire/gen/mvccpb/kv.ts";
 import type * as hot from "../../src/wire/hot/types.ts";

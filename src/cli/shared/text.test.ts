@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { bytesOf, textOf } from "../../base/escaped-bytes.ts";
 import { writeGoJson } from "./go-json.ts";
@@ -8,8 +8,8 @@ import { unquotePrefix } from "./go-quote.ts";
 import { humanSize } from "../../base/human-size.ts";
 import { renderTable } from "./text-table.ts";
 
-test("quoting and unquoting round-trips arbitrary bytes", () => {
-  fc.assert(
+test("quoting and unquoting round-trips arbitrary bytes", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array(), (bytes) => {
       const quoted = quoteBytes(bytes);
       const read = unquotePrefix(`${quoted} rest`);
@@ -25,8 +25,8 @@ test("quoting follows Go: escapes for control characters, \\x for invalid UTF-8,
   expect(quoteBytes(Buffer.from("\u00a0\u200b"))).toBe('"\\u00a0\\u200b"');
 });
 
-test("an argument keeps bytes that are not UTF-8", () => {
-  fc.assert(fc.property(fc.uint8Array(), (bytes) => Buffer.compare(bytesOf(textOf(bytes)), bytes) === 0));
+test("an argument keeps bytes that are not UTF-8", async () => {
+  await fc.assert(fc.property(fc.uint8Array(), (bytes) => Buffer.compare(bytesOf(textOf(bytes)), bytes) === 0));
 });
 
 test("numbers are parsed up to the 64-bit limits and rejected with strconv's messages", () => {

@@ -1,7 +1,7 @@
 /** Every string in a result encodes to the stored bytes, and reading any other key or value throws. */
 import { isUtf8 } from "node:buffer";
 import { inspect } from "node:util";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, onTestFinished, test } from "vitest";
 import { collect } from "../../../test/client/support.ts";
 import { startFront } from "../../../test/support/retiring-front.ts";
@@ -15,8 +15,8 @@ const valid = ["61", "00", "c3a9", "efbbbf", "efbfbd", "f09f9880"];
 const invalid = ["ff", "80", "c3", "c080", "eda080", "f4908080", "f09f98"];
 const rejection = /is not valid UTF-8; read it with client\.bytes$/;
 
-test("bytes are decoded if and only if they are UTF-8, and then without a change", () => {
-  fc.assert(
+test("bytes are decoded if and only if they are UTF-8, and then without a change", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.constantFrom(...valid, ...valid, ...invalid), { maxLength: 5 }), (parts) => {
       const bytes = Buffer.from(parts.join(""), "hex");
       const text = asText(bytes);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { protoToJson } from "../../../test/support/proto-json.ts";
 import { runToCompletion, WorkMeter } from "../../base/steps.ts";
@@ -32,13 +32,13 @@ const range = (json: string): string =>
 
 // ---- The splitter ---------------------------------------------------------------------------------------------------
 
-test("a body is split into the same values however it is chunked", () => {
+test("a body is split into the same values however it is chunked", async () => {
   const values = fc.array(
     fc.json().filter((text) => !/^-?\d/.test(text)),
     { maxLength: 4 },
   );
-  fc.assert(
-    fc.property(values, fc.infiniteStream(fc.nat(5)), (texts, sizes) => {
+  await fc.assert(
+    fc.property(values, fc.iterator(fc.nat(5), { minLength: Infinity }), (texts, sizes) => {
       const body = Buffer.from(texts.join(" \n"));
       const chunks: Buffer[] = [];
       for (let at = 0; at < body.length;) {
@@ -183,9 +183,9 @@ const rangeResponse = fc.record({
   count: int64,
 });
 
-test("responses convert to the same JSON as with protobuf-es, and back to the same bytes", () => {
+test("responses convert to the same JSON as with protobuf-es, and back to the same bytes", async () => {
   const type = messageType("etcdserverpb.RangeResponse");
-  fc.assert(
+  await fc.assert(
     fc.property(rangeResponse, (response) => {
       const encoded = RangeResponse.encode(response).finish();
       const text = messageToJsonText(type, encoded);
@@ -195,9 +195,9 @@ test("responses convert to the same JSON as with protobuf-es, and back to the sa
   );
 });
 
-test("the text does not depend on how the response is chunked, and chunks are not retained", () => {
+test("the text does not depend on how the response is chunked, and chunks are not retained", async () => {
   const type = messageType("etcdserverpb.RangeResponse");
-  fc.assert(
+  await fc.assert(
     fc.property(rangeResponse, fc.integer({ min: 1, max: 40 }), (response, chunkBytes) => {
       const encoded = RangeResponse.encode(response).finish();
       const encoder = new JsonEncoder(type, encoded.length);

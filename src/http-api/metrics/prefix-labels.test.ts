@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { propose, put } from "../../../test/support/member.ts";
 import { VirtualCluster } from "../../../test/support/virtual-cluster.ts";
@@ -37,7 +37,7 @@ const samplesOf = (text: string): string[] => text.split("\n").filter((line) => 
 test("no label is a whole key, and prefixes are shown only on request", async () => {
   const key = fc.string({ unit: fc.constantFrom("a", "b", "/", "/", ":", "1"), minLength: 1, maxLength: 5 });
   let shown = 0;
-  const property = fc.asyncProperty(fc.array(key, { minLength: 1, maxLength: 6 }), (keys) =>
+  const property = fc.property(fc.array(key, { minLength: 1, maxLength: 6 }), (keys) =>
     withMetrics(keys, (registry) => {
       const text = registry.text(undefined, { showsPrefixes: true });
       const labels = Array.from(text.matchAll(/prefix="([^"]*)"/g), ([, label]) => label);

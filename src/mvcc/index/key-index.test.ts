@@ -1,5 +1,5 @@
 import { readFileSync, writeFileSync } from "node:fs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { fullOr } from "../../../test/support/counts.ts";
 import { compareBytes } from "../../base/bytes.ts";
@@ -163,8 +163,8 @@ function reload(model: Model): KeyIndex {
   return index;
 }
 
-test("the index matches the reference model across compactions and reloads", () => {
-  fc.assert(
+test("the index matches the reference model across compactions and reloads", async () => {
+  await fc.assert(
     fc.property(fc.array(command, { maxLength: 150 }), (commands) => {
       let index = new KeyIndex({ low: 1, high: 2 });
       const model = new Model();

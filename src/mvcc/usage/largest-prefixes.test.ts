@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test, vi } from "vitest";
 import { fullOr } from "../../../test/support/counts.ts";
 import { runToCompletion } from "../../base/steps.ts";
@@ -126,7 +126,7 @@ function largestByMap(entries: ReadonlyMap<string, number>): string[] {
   return found.sort();
 }
 
-test("the walk matches the reference model for folders of every size", () => {
+test("the walk matches the reference model for folders of every size", async () => {
   const shape = fc.record({
     tops: fc.integer({ min: 1, max: 300 }),
     folders: fc.constantFrom(1, 7, 90, 1_000, manyKeys),
@@ -134,7 +134,7 @@ test("the walk matches the reference model for folders of every size", () => {
     heavy: fc.constantFrom(0, 3),
     seed: fc.integer({ min: 1, max: 2 ** 31 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(shape, ({ tops, folders, skew, heavy, seed }) => {
       let state = seed;
       const draw = (): number => (state = (Math.imul(state, 1664525) + 1013904223) >>> 0) / 2 ** 32;

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { fullOr } from "../../../test/support/counts.ts";
 import { MemoryBackend } from "../../../test/support/memory-backend.ts";
@@ -76,8 +76,8 @@ const command: fc.Arbitrary<Command> = fc.oneof(
 
 const put = { lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
 
-test("usage matches the rows after every change, compaction, restart and received snapshot", () => {
-  fc.assert(
+test("usage matches the rows after every change, compaction, restart and received snapshot", async () => {
+  await fc.assert(
     fc.property(fc.array(command, { maxLength: 60 }), (commands) => {
       const rows = new MemoryBackend();
       let store = Store.open(rows);

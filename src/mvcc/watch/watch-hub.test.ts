@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { bytesOf } from "../../../test/support/deferred-pairs.ts";
 import { historyOf } from "../../../test/support/history.ts";
@@ -295,8 +295,8 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.record({ do: fc.constant("cancel" as const), id: fc.bigInt(0n, 10n) }) },
 );
 
-test("every watcher receives exactly its events, in order, for any interleaving of writes, watches and backpressure", () => {
-  fc.assert(
+test("every watcher receives exactly its events, in order, for any interleaving of writes, watches and backpressure", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 120, size: "max" }), fc.constantFrom(1, 2, 512), (steps, unitsPerStep) => {
       const { store, hub, sink, drain } = setUp(unitsPerStep);
       const stream = hub.openStream(sink);
@@ -359,9 +359,9 @@ test("every watcher receives exactly its events, in order, for any interleaving 
   );
 });
 
-test("the last response of a replay has the current revision, wherever the replay is split", () => {
+test("the last response of a replay has the current revision, wherever the replay is split", async () => {
   const writes = fc.array(fc.array(keyText, { minLength: 1, maxLength: 9 }), { maxLength: 30, size: "max" });
-  fc.assert(
+  await fc.assert(
     fc.property(writes, fc.constantFrom(1, 2, 512), (revisions, unitsPerStep) => {
       const { store, hub, sink, drain } = setUp(unitsPerStep);
       for (const keys of [["a"], ...revisions]) store.write(...keys);

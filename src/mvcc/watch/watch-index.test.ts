@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { matchedGroupsMax, WatchIndex } from "./watch-index.ts";
 import { Watcher } from "./watcher.ts";
@@ -21,14 +21,14 @@ function watcherOf(id: number, first: number, length: number): Watcher {
   return new Watcher(BigInt(id), undefined as unknown as WatchStream, options, 1);
 }
 
-test("a key matches exactly the watchers whose range contains it, while hundreds of ranges are added and removed", () => {
+test("a key matches exactly the watchers whose range contains it, while hundreds of ranges are added and removed", async () => {
   const range = fc.tuple(fc.nat(3000), fc.oneof(fc.nat(20), fc.nat(3000), fc.constant(-1)));
   const step = fc.oneof(
     { weight: 3, arbitrary: fc.record({ add: range }) },
     { weight: 1, arbitrary: fc.record({ remove: fc.nat() }) },
     { weight: 1, arbitrary: fc.record({ match: fc.nat(3100) }) },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 1500, maxLength: 2500, size: "max" }), (steps) => {
       const index = new WatchIndex();
       const present: { watcher: Watcher; first: number; length: number }[] = [];

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { fullOr } from "../../../test/support/counts.ts";
 import { limitedFiles } from "../../../test/support/limited-files.ts";
@@ -13,7 +13,7 @@ const rows = fc.array(fc.record({ key: keys, bytes: fc.integer({ min: 1, max: 2e
   size: "max",
 });
 
-test("totals match a reference map for any table size, number of merge passes and free space", () => {
+test("totals match a reference map for any table size, number of merge passes and free space", async () => {
   const files = limitedFiles();
   const property = fc.property(
     rows,
@@ -48,7 +48,7 @@ test("totals match a reference map for any table size, number of merge passes an
       totals.close();
     },
   );
-  fc.assert(property, { numRuns: fullOr(100, 40) });
+  await fc.assert(property, { numRuns: fullOr(100, 40) });
   expect(files.counts.writes).toBeGreaterThan(0);
   expect(files.counts.failures).toBeGreaterThan(0);
 });

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test, vi } from "vitest";
 import { fullOr } from "../../../test/support/counts.ts";
 import { historyFile } from "../../../test/support/history-file.ts";
@@ -9,7 +9,7 @@ const histories = fc.array(fc.record({ key: fc.nat(80), isDelete: fc.boolean() }
 
 test("live rows match a reference map for any table size and free space", async () => {
   const files = limitedFiles();
-  const property = fc.asyncProperty(histories, fc.nat(400), async (history, revision) => {
+  const property = fc.property(histories, fc.nat(400), async (history, revision) => {
     const { tx } = await historyFile(
       history.map(({ key, isDelete }) => [`key${key}`, isDelete ? undefined : "v".repeat(500)]),
     );

@@ -204,7 +204,8 @@ export class NodeConnection implements Connection {
     handle.reading = false;
     old._handle = null;
     const settings = {
-      handle,
+      // The types know only the handle of a bound socket.
+      handle: handle as unknown as net.BoundSocket,
       allowHalfOpen: true,
       highWaterMark: WAITING_BYTES_HIGH,
       onread: readInto((chunk) => this.receive(chunk)),

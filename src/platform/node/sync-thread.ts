@@ -150,7 +150,7 @@ class SyncThread {
     });
     worker.on("message", (failure: SystemFailure | undefined) => this.#onResponse(failure));
     worker.unref();
-    worker.on("error", (error) => this.#onExit(error));
+    worker.on("error", (error: Error) => this.#onExit(error));
     worker.on("exit", () => this.#onExit(undefined));
     this.#worker = worker;
   }

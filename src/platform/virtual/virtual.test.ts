@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { createStderrLogger } from "../node/stderr-logger.ts";
 import type { Connection, ConnectionHandlers } from "../network.ts";
@@ -97,12 +97,12 @@ test("a large write can be torn at sector boundaries, and an fsync covers only e
   expect(torn).toBeGreaterThan(0);
 });
 
-test("after an fsync and a crash, random writes and truncations match an array model", () => {
+test("after an fsync and a crash, random writes and truncations match an array model", async () => {
   const operation = fc.oneof(
     fc.record({ write: fc.uint8Array({ maxLength: 6000 }), at: fc.nat(20_000) }),
     fc.record({ truncate: fc.nat(20_000) }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(operation, { maxLength: 20 }), fc.integer(), (operations, seed) => {
       const { drive, disk, scheduler } = setUp(seed);
       const file = disk.open("/f", "createNew");

@@ -1,5 +1,5 @@
 /** Compares the key range functions with a reference model that tests every key. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { compareBytes, isOpenEnded } from "../../base/bytes.ts";
 import { isNonEmptyRange, overlap, type KeyRange } from "./key-range.ts";
@@ -18,8 +18,8 @@ function contains({ key: start, rangeEnd }: KeyRange, candidate: Uint8Array): bo
   return compareBytes(candidate, start) >= 0 && (isOpenEnded(rangeEnd) || compareBytes(candidate, rangeEnd) < 0);
 }
 
-test("two ranges overlap when a key is in both", () => {
-  fc.assert(
+test("two ranges overlap when a key is in both", async () => {
+  await fc.assert(
     fc.property(range.filter(isNonEmptyRange), range.filter(isNonEmptyRange), (one, other) => {
       expect(overlap(one, other)).toBe(
         keys.some((candidate) => contains(one, candidate) && contains(other, candidate)),
@@ -28,8 +28,8 @@ test("two ranges overlap when a key is in both", () => {
   );
 });
 
-test("a range is non-empty exactly if it contains a key", () => {
-  fc.assert(
+test("a range is non-empty exactly if it contains a key", async () => {
+  await fc.assert(
     fc.property(range, (one) => {
       expect(isNonEmptyRange(one)).toBe(keys.some((candidate) => contains(one, candidate)));
     }),

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { JointConfig } from "./joint.ts";
 import { MajorityConfig } from "./majority.ts";
@@ -25,8 +25,8 @@ function slowVote(ids: readonly bigint[], votes: ReadonlyMap<bigint, boolean>): 
   return wins(true) ? "pending" : "lost";
 }
 
-test("the committed index matches the reference model, for majorities and joint quorums", () => {
-  fc.assert(
+test("the committed index matches the reference model, for majorities and joint quorums", async () => {
+  await fc.assert(
     fc.property(idSets, idSets, ackLists, (incoming, outgoing, acks) => {
       const acked = new Map(Object.entries(acks).map(([id, index]) => [BigInt(id), index]));
       const lookup = (id: bigint): number | undefined => acked.get(id);
@@ -40,9 +40,9 @@ test("the committed index matches the reference model, for majorities and joint 
   );
 });
 
-test("the vote result matches the reference model, and a joint quorum needs both halves", () => {
+test("the vote result matches the reference model, and a joint quorum needs both halves", async () => {
   const voteLists = fc.dictionary(fc.integer({ min: 1, max: 12 }).map(String), fc.boolean());
-  fc.assert(
+  await fc.assert(
     fc.property(idSets, idSets, voteLists, (incoming, outgoing, given) => {
       const votes = new Map(Object.entries(given).map(([id, vote]) => [BigInt(id), vote]));
       const halves = [slowVote(incoming, votes), slowVote(outgoing, votes)];

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { MemoryBackend } from "../../../test/support/memory-backend.ts";
 import { AlarmStore } from "../../alarm/alarm-store.ts";
@@ -114,7 +114,7 @@ test("a forbidden range that cannot reject the transaction is not returned", () 
   expect(new StateMachine("3.6", true).txn([range("x"), nested()])).toBe("permissionDenied");
 });
 
-test("a proposer writes the same rows as its peers", () => {
+test("a proposer writes the same rows as its peers", async () => {
   const key = fc.constantFrom("e", "g", "h", "i", "x");
   const flags = fc.record({ prevKv: fc.boolean(), ignoreValue: fc.boolean() });
   const plain = fc.oneof(
@@ -126,7 +126,7 @@ test("a proposer writes the same rows as its peers", () => {
     plain,
     fc.array(plain, { maxLength: 2 }).map((ops) => nested(...ops)),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(...versions), fc.array(fc.array(op, { maxLength: 3 })), (version, log) => {
       const [proposer, peer] = [true, false].map((isProposer) => new StateMachine(version, isProposer));
       for (const success of log) for (const state of [proposer, peer]) state.txn(success);

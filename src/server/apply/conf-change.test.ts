@@ -1,5 +1,5 @@
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { removeDirectory, temporaryDirectory } from "../../../test/support/fixture.ts";
 import { testPlatform } from "../../../test/support/member.ts";
@@ -125,13 +125,13 @@ test("a learner that was rejected and then added as a voter is a voter after a r
   expect(configuration(follower.virtual.lines)).toBe(configuration(leader.virtual.lines));
 });
 
-test("after any history, snapshot and learner limit, a replay ends with the configuration of the database", () => {
+test("after any history, snapshot and learner limit, a replay ends with the configuration of the database", async () => {
   const kinds = fc.constantFrom("voter", "learner", "learner", "promote", "remove");
   const history = fc.array(fc.tuple(kinds, fc.integer({ min: 1, max: 5 }), fc.nat(3), fc.nat(2)), {
     maxLength: 20,
     size: "max",
   });
-  fc.assert(
+  await fc.assert(
     fc.property(history, fc.nat(10), (steps, snapshotIndex) => {
       const table = new MemberTable([{ ...learner, id: 1n, isLearner: false }]);
       let snapshot = new MemberTable(table.list());

@@ -1,6 +1,6 @@
 import { Worker } from "node:worker_threads";
 import { compareSync } from "bcryptjs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, expect, test, vi } from "vitest";
 import { testPlatform } from "../../../test/support/member.ts";
 import { decodeName } from "../../wire/exact-names.ts";
@@ -38,7 +38,7 @@ test("hashes compatible with Go's bcrypt are accepted", async () => {
 test("passwords that differ in one byte never match, whether or not they are UTF-8", async () => {
   const bcrypt = passwords(4);
   const bytes = fc.uint8Array({ minLength: 1, maxLength: 72, min: 1, size: "max" });
-  const property = fc.asyncProperty(bytes, fc.nat(), fc.integer({ min: 1, max: 127 }), async (right, at, flip) => {
+  const property = fc.property(bytes, fc.nat(), fc.integer({ min: 1, max: 127 }), async (right, at, flip) => {
     const wrong = right.map((byte, index) => (index === at % right.length ? byte ^ flip : byte));
     for (const hash of [await bcrypt.hash(decodeName(right)), bcrypt.hashSync(decodeName(right))]) {
       expect(await bcrypt.matches(decodeName(right), hash, "u")).toBe(true);

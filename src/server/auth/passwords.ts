@@ -157,7 +157,7 @@ export class Passwords {
   #start(): Worker {
     const worker = new Worker(threadProgram(), { eval: true });
     worker.on("message", (hash: string) => this.#finishRunning(hash));
-    worker.on("error", (error) => {
+    worker.on("error", (error: Error) => {
       this.#worker = undefined;
       this.#finishRunning(error);
     });

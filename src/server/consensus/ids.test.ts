@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { deriveClusterId, deriveMemberId, RequestIds } from "./ids.ts";
 
@@ -17,8 +17,8 @@ test("IDs from the clock count up from the member's low bits and the millisecond
   expect(ids.toBigInt(1)).toBe(0xdeff_2345_6789_ab02n);
 });
 
-test("the two halves of an ID map back to its sequence, and foreign IDs do not", () => {
-  fc.assert(
+test("the two halves of an ID map back to its sequence, and foreign IDs do not", async () => {
+  await fc.assert(
     fc.property(
       fc.bigInt(0n, 2n ** 64n - 1n),
       fc.oneof(fc.integer({ min: 0, max: 2 ** 48 - 1 }), fc.constant(2 ** 48 - 1)),

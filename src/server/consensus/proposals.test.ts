@@ -2,7 +2,7 @@
  * Raft receives only as many proposals as there is capacity for. The rest wait in order, and are rejected only beyond a
  * limit.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { RaftError } from "../../raft/errors.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
@@ -198,7 +198,7 @@ test.each<[string, number, (given: Fixture) => unknown]>([
   expect([outcomes, proposals.pendingBytes]).toEqual([["timeout"], 0]);
 });
 
-test("whatever is lost, cancelled or skipped, proposals are applied at most once and in their order", () => {
+test("whatever is lost, cancelled or skipped, proposals are applied at most once and in their order", async () => {
   const steps = [
     "propose",
     "propose",
@@ -212,7 +212,7 @@ test("whatever is lost, cancelled or skipped, proposals are applied at most once
     "cancel",
   ] as const;
   let repeats = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.constantFrom(...steps), { minLength: 40, maxLength: 80 }), (plan) => {
       const { proposals, node, submitted } = fixture(Infinity);
       const owners: { cancelled: boolean }[] = [];

@@ -1,14 +1,14 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { fullOr } from "../../../test/support/counts.ts";
 import { SequenceTable } from "./sequence-table.ts";
 
-test("behaves like a Map under any sequence of additions and removals, and tracks the oldest key", () => {
+test("behaves like a Map under any sequence of additions and removals, and tracks the oldest key", async () => {
   const steps = fc.array(fc.record({ skip: fc.nat({ max: 600 }), takes: fc.array(fc.nat(), { maxLength: 3 }) }), {
     maxLength: 1500,
     size: "max",
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(0, 2 ** 31 - 300, 2 ** 40), steps, (first, list) => {
       const table = new SequenceTable<string>();
       const model = new Map<number, string>();

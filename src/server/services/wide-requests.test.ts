@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { fullOr } from "../../../test/support/counts.ts";
 import { countIterationWork } from "../../../test/support/iteration-work.ts";
@@ -114,9 +114,9 @@ function outcomeOf(run: () => unknown): unknown {
   }
 }
 
-test("decoding in steps gives the same request or the same error as decoding first and checking afterwards", () => {
+test("decoding in steps gives the same request or the same error as decoding first and checking afterwards", async () => {
   const txn = transactions(["", ..."abcdefghijklmnopqrstuvwxyz".split("")]);
-  fc.assert(
+  await fc.assert(
     fc.property(txn, txn, fc.integer({ min: 2, max: 12 }), (first, second, opsMax) => {
       // Concatenation interleaves the lists.
       const bytes = new Uint8Array(Buffer.concat([encode(first), repeated("7801", 1), encode(second)]));
@@ -152,8 +152,8 @@ function writesOf(ops: readonly Op[] = []): Op[] {
   return seen;
 }
 
-test("overlapping writes are rejected by etcd's rule", () => {
-  fc.assert(
+test("overlapping writes are rejected by etcd's rule", async () => {
+  await fc.assert(
     fc.property(transactions("abcdef".split("")), ({ success = [] }) => {
       const actual = outcomeOf(() => checkTxn(decodeTxnRequest(encode({ success })), 128));
       expect(actual).toBe(outcomeOf(() => void writesOf(success)));

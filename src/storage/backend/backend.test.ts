@@ -349,7 +349,7 @@ function expectSame(reader: BackendReader, model: Model): void {
 
 test("random writes, commits and pinned views match a reference model", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 120 }), async (steps) => {
+    fc.property(fc.array(step, { maxLength: 120 }), async (steps) => {
       const name = `db-${open.length}`;
       let backend = await openBackend({ noSync: true, pageCacheBytes: 20_000 }, name);
       const model: Model = { rows: new Map(), leases: new Map() };

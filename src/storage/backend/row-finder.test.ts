@@ -26,7 +26,7 @@ test("the finder finds exactly the non-tombstone rows, for any gaps, sub-revisio
   const directory = temporaryDirectory();
   let files = 0;
   await fc.assert(
-    fc.asyncProperty(revisions, async (generated) => {
+    fc.property(revisions, async (generated) => {
       const db = BoltDb.open(disk, join(directory, `db${files++}`), { noSync: true });
       const tx = db.begin(true);
       const bucket = tx.root.createBucket(bucketName);

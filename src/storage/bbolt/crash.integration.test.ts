@@ -111,32 +111,28 @@ test("a database with corrupted bytes is served or rejected as corrupt, and neve
     inHeader: fc.boolean(),
   });
   await fc.assert(
-    fc.asyncProperty(
-      fc.array(corruption, { minLength: 1, maxLength: 6 }),
-      fc.boolean(),
-      async (corruptions, readOnly) => {
-        const bad = new Uint8Array(intact);
-        for (const { position, value, inHeader } of corruptions) {
-          bad[inHeader ? position - (position % 1024) + (position % 64) : position] = value;
+    fc.property(fc.array(corruption, { minLength: 1, maxLength: 6 }), fc.boolean(), async (corruptions, readOnly) => {
+      const bad = new Uint8Array(intact);
+      for (const { position, value, inHeader } of corruptions) {
+        bad[inHeader ? position - (position % 1024) + (position % 64) : position] = value;
+      }
+      const survivor = new RecordedDisk();
+      survivor.add("db", bad);
+      try {
+        const db = BoltDb.open(survivor, "db", { readOnly });
+        contents(db);
+        checkDatabase(db);
+        if (readOnly) return;
+        for (let round = 0; round < 3; round++) {
+          const tx = db.begin(true);
+          change(tx, round);
+          await tx.commit();
         }
-        const survivor = new RecordedDisk();
-        survivor.add("db", bad);
-        try {
-          const db = BoltDb.open(survivor, "db", { readOnly });
-          contents(db);
-          checkDatabase(db);
-          if (readOnly) return;
-          for (let round = 0; round < 3; round++) {
-            const tx = db.begin(true);
-            change(tx, round);
-            await tx.commit();
-          }
-        } catch (error) {
-          // A bucket with a corrupt flag is an ordinary key, so creating that bucket fails.
-          if (!(error instanceof BucketError)) expect(error).toBeInstanceOf(CorruptionError);
-        }
-      },
-    ),
+      } catch (error) {
+        // A bucket with a corrupt flag is an ordinary key, so creating that bucket fails.
+        if (!(error instanceof BucketError)) expect(error).toBeInstanceOf(CorruptionError);
+      }
+    }),
     { numRuns: fullOr(1500, 150) },
   );
 });

@@ -203,7 +203,7 @@ const step = fc.oneof(
 
 test("random transactions match a reference model, before and after reopening, and every file passes the check", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(fc.array(step, { maxLength: 60 }), { minLength: 1, maxLength: 6 }),
       fc.boolean(),
       async (transactions, storeFreelist) => {

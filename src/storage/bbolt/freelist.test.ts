@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { FreePages } from "./free-pages.ts";
 import { Freelist } from "./freelist.ts";
@@ -9,7 +9,7 @@ const steps = fc.array(fc.record({ kind: kinds, pick: fc.nat() }), {
   size: "max",
 });
 
-test("a page is pending while an open reader can see it, and no longer", () => {
+test("a page is pending while an open reader can see it, and no longer", async () => {
   const property = fc.property(steps, fc.constantFrom(1, 1000), (drawn, pagesPerStep) => {
     const freelist = new Freelist(pagesPerStep);
     const readers: { txid: number; pages: readonly number[] }[] = [];
@@ -47,7 +47,7 @@ test("a page is pending while an open reader can see it, and no longer", () => {
       }
     }
   });
-  fc.assert(property, { numRuns: 200 });
+  await fc.assert(property, { numRuns: 200 });
 });
 
 test.each([false, true])(

@@ -194,43 +194,39 @@ test("random writes, moves, readers and restarts match a reference model; the fi
   let moved = 0;
   let truncations = 0;
   await fc.assert(
-    fc.asyncProperty(
-      fc.array(action, { minLength: 5, maxLength: 40 }),
-      fc.boolean(),
-      async (actions, storeFreelist) => {
-        const disk = new RecordedDisk();
-        let db = open(disk, { storeFreelist });
-        const model: Model = new Map();
-        let readers: { tx: Tx; state: string[] }[] = [];
-        for (const step of actions) {
-          const size = disk.file("db").size();
-          if (step.do === "write") {
-            const tx = db.begin(true);
+    fc.property(fc.array(action, { minLength: 5, maxLength: 40 }), fc.boolean(), async (actions, storeFreelist) => {
+      const disk = new RecordedDisk();
+      let db = open(disk, { storeFreelist });
+      const model: Model = new Map();
+      let readers: { tx: Tx; state: string[] }[] = [];
+      for (const step of actions) {
+        const size = disk.file("db").size();
+        if (step.do === "write") {
+          const tx = db.begin(true);
+          for (const nextChange of step.changes) apply(tx, model, nextChange);
+          await tx.commit();
+        } else if (step.do === "shrink") {
+          moved += await shrinkStep(db, step.pagesMax, (tx) => {
             for (const nextChange of step.changes) apply(tx, model, nextChange);
-            await tx.commit();
-          } else if (step.do === "shrink") {
-            moved += await shrinkStep(db, step.pagesMax, (tx) => {
-              for (const nextChange of step.changes) apply(tx, model, nextChange);
-            });
-            if (disk.file("db").size() < size) truncations++;
-          } else if (step.do === "pin") readers.push({ tx: db.begin(false), state: expected(model) });
-          else {
-            for (const { tx } of readers) tx.rollback();
-            readers = [];
-            if (step.do === "reopen") {
-              db.close();
-              db = open(disk, { storeFreelist });
-            }
+          });
+          if (disk.file("db").size() < size) truncations++;
+        } else if (step.do === "pin") readers.push({ tx: db.begin(false), state: expected(model) });
+        else {
+          for (const { tx } of readers) tx.rollback();
+          readers = [];
+          if (step.do === "reopen") {
+            db.close();
+            db = open(disk, { storeFreelist });
           }
-          expect(checkDatabase(db)).toEqual([]);
-          expectMetasInside(disk.file("db").contents);
-          for (const { tx, state } of readers) expect(contents(tx)).toEqual(state);
         }
-        expect(stateOf(db)).toEqual(expected(model));
-        for (const { tx } of readers) tx.rollback();
-        db.close();
-      },
-    ),
+        expect(checkDatabase(db)).toEqual([]);
+        expectMetasInside(disk.file("db").contents);
+        for (const { tx, state } of readers) expect(contents(tx)).toEqual(state);
+      }
+      expect(stateOf(db)).toEqual(expected(model));
+      for (const { tx } of readers) tx.rollback();
+      db.close();
+    }),
     { numRuns: fullOr(60, 20) },
   );
   expect(moved).toBeGreaterThan(100);

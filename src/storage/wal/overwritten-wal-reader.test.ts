@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { fullOr } from "../../../test/support/counts.ts";
 import { type Fate, rewrite } from "../../../test/support/overwritten-wal.ts";
@@ -139,7 +139,7 @@ const histories = fc.array(
   { minLength: 2, maxLength: 40 },
 );
 
-test("the WAL is read exactly as it was written or not at all, for any mix of duplicated, misplaced and lost batches", () => {
+test("the WAL is read exactly as it was written or not at all, for any mix of duplicated, misplaced and lost batches", async () => {
   let read = 0;
   const check = (history: typeof histories extends fc.Arbitrary<infer T> ? T : never, applied: number): void => {
     const saves: Save[] = [];
@@ -167,6 +167,6 @@ test("the WAL is read exactly as it was written or not at all, for any mix of du
     expect(found.hardState).toEqual(hardState);
   };
   const applied = fc.double({ min: 0.5, max: 1, noNaN: true });
-  fc.assert(fc.property(histories, applied, check), { numRuns: fullOr(500, 100) });
+  await fc.assert(fc.property(histories, applied, check), { numRuns: fullOr(500, 100) });
   expect(read).toBeGreaterThan(fullOr(50, 10));
 });

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { fullOr } from "../../../test/support/counts.ts";
 import { equalBytes } from "../../base/bytes.ts";
@@ -59,7 +59,7 @@ test("a read that skips entries agrees with a complete read, whatever was overwr
   const write = fc.record({ back: fc.nat(5), size: fc.nat(300), isChange: fc.boolean() });
   const skip = fc.record({ through: fc.nat(12), allAboveBytes: fc.nat(10_000) });
   await fc.assert(
-    fc.asyncProperty(fc.array(write, { maxLength: 40, size: "max" }), skip, async (writes, limits) => {
+    fc.property(fc.array(write, { maxLength: 40, size: "max" }), skip, async (writes, limits) => {
       const world = newWorld(1, 2048);
       const wal = await create(world);
       let index = 0;
@@ -457,7 +457,7 @@ test("an open WAL cannot be opened a second time, and a closed WAL rejects saves
 test("entries of any size round-trip", async () => {
   const sizes = fc.array(fc.oneof(fc.nat(200), fc.nat(5000), fc.constant(300_000)), { minLength: 1, maxLength: 30 });
   await fc.assert(
-    fc.asyncProperty(sizes, fc.nat(4), async (sizesOfEntries, perSave) => {
+    fc.property(sizes, fc.nat(4), async (sizesOfEntries, perSave) => {
       const world = newWorld(1, 20_000);
       const wal = await create(world);
       const entries = sizesOfEntries.map((size, position) => entry(position + 1, size, 1 + (position >> 3)));

@@ -1,6 +1,6 @@
 import { deflateRawSync } from "node:zlib";
 import { encode } from "cborg";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { parse } from "yaml";
 import { fullOr } from "../../../test/support/counts.ts";
@@ -109,11 +109,11 @@ metadata:
     expect(viewValue(stored(Uint8Array.of(0x41, 0xff))).text).toMatch(/^00000000 {2}41 ff +A\.\n$/);
   });
 
-  test("corrupt and deeply nested values never throw", () => {
+  test("corrupt and deeply nested values never throw", async () => {
     const deep = `{"apiVersion":"v1","kind":"X","a":${"[".repeat(100_000)}${"]".repeat(100_000)}}`;
     expect(viewValue(stored(deep)).format).toBe("text");
     expect(viewValue(stored(Buffer.from(`d9d9f7${"81".repeat(100_000)}00`, "hex"))).problem).toBeDefined();
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(configMap.length - 1), fc.nat(255), fc.nat(configMap.length), (at, byte, length) => {
         const value = Buffer.from(configMap).fill(byte, at, at + 1);
         expect(viewValue(stored(value.subarray(0, length))).size).toBe(length);

@@ -1,5 +1,5 @@
 /** The hand-written codecs and the generated ones agree, byte for byte and field for field. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import {
   bytesOf,
@@ -68,8 +68,8 @@ function written(size: number, write: (target: Uint8Array, offset: number) => nu
   return bytesOf(target.subarray(3, 3 + size));
 }
 
-test("RangeRequest", () => {
-  fc.assert(
+test("RangeRequest", async () => {
+  await fc.assert(
     fc.property(rangeRequest, (message) => {
       const bytes = pb.RangeRequest.encode(message).finish();
       const decoded = decodeRangeRequest(bytes);
@@ -79,8 +79,8 @@ test("RangeRequest", () => {
   );
 });
 
-test("PutRequest", () => {
-  fc.assert(
+test("PutRequest", async () => {
+  await fc.assert(
     fc.property(putRequest, (message) => {
       const bytes = pb.PutRequest.encode(message).finish();
       const decoded = decodePutRequest(bytes);
@@ -91,8 +91,8 @@ test("PutRequest", () => {
   );
 });
 
-test("DeleteRangeRequest", () => {
-  fc.assert(
+test("DeleteRangeRequest", async () => {
+  await fc.assert(
     fc.property(deleteRangeRequest, (message) => {
       const bytes = pb.DeleteRangeRequest.encode(message).finish();
       const decoded = decodeDeleteRangeRequest(bytes);
@@ -103,8 +103,8 @@ test("DeleteRangeRequest", () => {
   );
 });
 
-test("TxnRequest", () => {
-  fc.assert(
+test("TxnRequest", async () => {
+  await fc.assert(
     fc.property(txnRequest, (partial) => {
       const message = pb.TxnRequest.fromPartial(partial);
       const bytes = pb.TxnRequest.encode(message).finish();
@@ -116,8 +116,8 @@ test("TxnRequest", () => {
   );
 });
 
-test("KeyValue", () => {
-  fc.assert(
+test("KeyValue", async () => {
+  await fc.assert(
     fc.property(keyValue, (message) => {
       const bytes = KeyValue.encode(message).finish();
       const decoded = decodeKeyValue(bytes);
@@ -132,8 +132,8 @@ test("KeyValue", () => {
   );
 });
 
-test("ResponseHeader", () => {
-  fc.assert(
+test("ResponseHeader", async () => {
+  await fc.assert(
     fc.property(fc.bigInt(0n, 2n ** 64n - 1n), fc.bigInt(0n, 2n ** 64n - 1n), counter, counter, (...values) => {
       const [clusterId, memberId, revision, raftTerm] = values;
       const expected = pb.CompactionResponse.encode({ header: { clusterId, memberId, revision, raftTerm } }).finish();
@@ -145,8 +145,8 @@ test("ResponseHeader", () => {
   );
 });
 
-test("RangeResponse", () => {
-  fc.assert(
+test("RangeResponse", async () => {
+  await fc.assert(
     fc.property(rangeResponse, (message) => {
       const hot = toHotRangeResponse(message);
       const bytes = written(sizeOfRangeResponse(hot, encodedHeader), (target, offset) =>
@@ -157,8 +157,8 @@ test("RangeResponse", () => {
   );
 });
 
-test("PutResponse", () => {
-  fc.assert(
+test("PutResponse", async () => {
+  await fc.assert(
     fc.property(putResponse, (message) => {
       const hot = toHotPutResponse(message);
       const bytes = written(sizeOfPutResponse(hot, encodedHeader), (target, offset) =>
@@ -169,8 +169,8 @@ test("PutResponse", () => {
   );
 });
 
-test("DeleteRangeResponse", () => {
-  fc.assert(
+test("DeleteRangeResponse", async () => {
+  await fc.assert(
     fc.property(deleteRangeResponse, (message) => {
       const hot = toHotDeleteRangeResponse(message);
       const bytes = written(sizeOfDeleteRangeResponse(hot, encodedHeader), (target, offset) =>
@@ -181,8 +181,8 @@ test("DeleteRangeResponse", () => {
   );
 });
 
-test("TxnResponse", () => {
-  fc.assert(
+test("TxnResponse", async () => {
+  await fc.assert(
     fc.property(txnResponse, (partial) => {
       const message = pb.TxnResponse.fromPartial(partial);
       const hot = toHotTxnResponse(message);
@@ -194,7 +194,7 @@ test("TxnResponse", () => {
   );
 });
 
-test("WatchResponse: per-watcher fields and shared events", () => {
+test("WatchResponse: per-watcher fields and shared events", async () => {
   const event = fc.record({
     type: fc.constantFrom<EventType>(0, 1),
     kv: keyValue,
@@ -209,7 +209,7 @@ test("WatchResponse: per-watcher fields and shared events", () => {
     fragment: fc.boolean(),
     events: fc.array(event, { maxLength: 5 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(response, (message) => {
       const events = message.events.map(({ type, kv, prevKv }) =>
         encodeEvent(type, KeyValue.encode(kv).finish(), prevKv && KeyValue.encode(prevKv).finish()),
@@ -226,8 +226,8 @@ test("WatchResponse: per-watcher fields and shared events", () => {
   );
 });
 
-test("LeaseKeepAlive", () => {
-  fc.assert(
+test("LeaseKeepAlive", async () => {
+  await fc.assert(
     fc.property(id, counter, (ID, TTL) => {
       expect(decodeLeaseKeepAliveRequest(pb.LeaseKeepAliveRequest.encode({ ID }).finish())).toBe(ID);
       const ttl = Number(TTL);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { fullOr } from "../../../test/support/counts.ts";
 import { EtcdError } from "../errors.ts";
@@ -107,8 +107,8 @@ const { txn: txnMessage } = fc.letrec<{ txn: rpc.TxnRequest; op: rpc.RequestOp }
   }),
 }));
 
-test("RangeRequest: the hot and generated codecs agree, and large int64 values saturate", () => {
-  fc.assert(
+test("RangeRequest: the hot and generated codecs agree, and large int64 values saturate", async () => {
+  await fc.assert(
     fc.property(rangeMessage, (message) => {
       const encoded = rpc.RangeRequest.encode(message).finish();
       const decoded = decodeRangeRequest(encoded);
@@ -133,8 +133,8 @@ test("RangeRequest: the hot and generated codecs agree, and large int64 values s
   );
 });
 
-test("PutRequest and DeleteRangeRequest: the hot and generated codecs agree, and their output is canonical", () => {
-  fc.assert(
+test("PutRequest and DeleteRangeRequest: the hot and generated codecs agree, and their output is canonical", async () => {
+  await fc.assert(
     fc.property(putMessage, deleteMessage, (put, remove) => {
       const encoded = rpc.PutRequest.encode(put).finish();
       const decoded = decodePutRequest(encoded);
@@ -151,8 +151,8 @@ test("PutRequest and DeleteRangeRequest: the hot and generated codecs agree, and
   );
 });
 
-test("TxnRequest: hot and generated codecs agree, nested and with zero operands", () => {
-  fc.assert(
+test("TxnRequest: hot and generated codecs agree, nested and with zero operands", async () => {
+  await fc.assert(
     fc.property(txnMessage, (message) => {
       const encoded = rpc.TxnRequest.encode(message).finish();
       const decoded = decodeTxnRequest(encoded);
@@ -195,8 +195,8 @@ test.each([
   expect(run).toThrow(`grpc: error unmarshalling request: ${text}`);
 });
 
-test("random bytes are decoded or rejected, without a hang or a stack overflow", () => {
-  fc.assert(
+test("random bytes are decoded or rejected, without a hang or a stack overflow", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (input) => {
       for (const decode of [
         decodeRangeRequest,
@@ -265,8 +265,8 @@ function varint(value: number): Buffer {
 
 const counter = fc.oneof(fc.nat(), fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }));
 
-test("KeyValue: hot and generated codecs agree", () => {
-  fc.assert(
+test("KeyValue: hot and generated codecs agree", async () => {
+  await fc.assert(
     fc.property(
       bytes,
       counter,
@@ -436,8 +436,8 @@ test("Raft entries are encoded byte for byte as etcd encodes them", () => {
   expect(entry("clusterVersionSet", Buffer.from("0a05332e362e30", "hex"))).toBe(`${head}a251070a05332e362e30`);
 });
 
-test("Raft entries decode with both codecs, including the user name and auth revision", () => {
-  fc.assert(
+test("Raft entries decode with both codecs, including the user name and auth revision", async () => {
+  await fc.assert(
     fc.property(
       txnMessage,
       fc.bigInt(1n, (1n << 64n) - 1n),

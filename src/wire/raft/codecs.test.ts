@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { fullOr } from "../../../test/support/counts.ts";
 import { decodeConfChange, decodeConfChangeV2, encodeConfChange, encodeConfChangeV2 } from "./conf-change-codec.ts";
@@ -139,8 +139,8 @@ const messages: fc.Arbitrary<Message> = fc.record({
   responses: fc.constant([createMessage(MessageType.AppResp, 5n)]),
 });
 
-test("decoding reverses encoding", () => {
-  fc.assert(
+test("decoding reverses encoding", async () => {
+  await fc.assert(
     fc.property(messages, ids, (value, vote) => {
       expect(decodeMessage(encodeMessage(value))).toEqual(value);
       const hardState = { term: value.term, vote, commit: value.commit };
@@ -159,8 +159,8 @@ test("decoding reverses encoding", () => {
   );
 });
 
-test("an entry written at an offset takes exactly its computed size", () => {
-  fc.assert(
+test("an entry written at an offset takes exactly its computed size", async () => {
+  await fc.assert(
     fc.property(entries, fc.nat({ max: 20 }), (value, offset) => {
       const target = new Uint8Array(offset + sizeOfEntry(value) + 1).fill(0xee);
       expect(writeEntry(value, target, offset)).toBe(target.length - 1);
@@ -170,8 +170,8 @@ test("an entry written at an offset takes exactly its computed size", () => {
   );
 });
 
-test("a truncated message is rejected or decodes as a shorter message, and is never read beyond its end", () => {
-  fc.assert(
+test("a truncated message is rejected or decodes as a shorter message, and is never read beyond its end", async () => {
+  await fc.assert(
     fc.property(messages, fc.nat(), (value, cut) => {
       const whole = encodeMessage(value);
       const length = cut % whole.length;
@@ -187,8 +187,8 @@ test("a truncated message is rejected or decodes as a shorter message, and is ne
   );
 });
 
-test("random bytes decode or throw RaftDecodeError", () => {
-  fc.assert(
+test("random bytes decode or throw RaftDecodeError", async () => {
+  await fc.assert(
     fc.property(bytes, (garbage) => {
       try {
         decodeMessage(garbage);

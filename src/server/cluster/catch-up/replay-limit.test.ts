@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { type ReplayFacts, replayBytesMax } from "./replay-limit.ts";
 
@@ -24,9 +24,9 @@ test.each<[string, Partial<ReplayFacts>, number]>([
   expect(replayBytesMax({ ...base, ...change })).toBe(expected);
 });
 
-test("a permitted replay never exceeds the free space of a quota that the follower reported", () => {
+test("a permitted replay never exceeds the free space of a quota that the follower reported", async () => {
   const bytes = fc.nat(10_000);
-  fc.assert(
+  await fc.assert(
     fc.property(
       bytes,
       bytes,

@@ -1,5 +1,5 @@
 /** Compares the counters with a scan of the database's rows. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { fullOr } from "../../../../test/support/counts.ts";
 import { MemoryBackend } from "../../../../test/support/memory-backend.ts";
@@ -35,7 +35,7 @@ function put(store: Store, key: string, bytes = 1): void {
   store.applyPut({ key: prefixBytes(key), value: new Uint8Array(bytes), ...flags });
 }
 
-test("counters equal a scan across index chunks, evictions, sliced compactions and snapshots", () => {
+test("counters equal a scan across index chunks, evictions, sliced compactions and snapshots", async () => {
   const property = fc.property(fc.array(operation, { maxLength: 12 }), fc.constantFrom(2, 100), (operations, size) => {
     const rows = new MemoryBackend();
     const store = Store.open(rows);
@@ -61,7 +61,7 @@ test("counters equal a scan across index chunks, evictions, sliced compactions a
       for (const prefix of prefixes) expect(counters.of(prefix), prefix).toEqual(totalsIn(scanned, prefix));
     }
   });
-  fc.assert(property, { numRuns: fullOr(30, 10) });
+  await fc.assert(property, { numRuns: fullOr(30, 10) });
 });
 
 test("a child ends at the next slash, or after 256 bytes", () => {

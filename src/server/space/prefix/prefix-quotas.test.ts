@@ -1,5 +1,5 @@
 /** Prefix quotas on a cluster in virtual time, through the gRPC services. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { fullOr } from "../../../../test/support/counts.ts";
 import { message, protobufObject } from "../../../../test/support/kubernetes-values.ts";
@@ -304,10 +304,9 @@ test("every member's counters equal a scan after random requests, expiries, comp
   const folder = fc.constantFrom("/a/", "/a/x/", "/b/", "/bb/", "/", "c/");
   const key = fc.tuple(folder, fc.nat(3)).map((parts) => parts.join(""));
   const kind = fc.constantFrom("put", "put", "put", "txn", "lease", "delete", "wait", "compact", "reload");
-  const steps = fc.sample(
-    fc.record({ kind, folder, key, other: key, size: fc.nat(300), via: fc.nat(2) }),
-    fullOr(400, 100),
-  );
+  const steps = await fc.sample(fc.record({ kind, folder, key, other: key, size: fc.nat(300), via: fc.nat(2) }), {
+    numRuns: fullOr(400, 100),
+  });
   configure(...versions[0]);
   let compared = 0;
   for (const step of steps) {
