@@ -11,7 +11,7 @@ const checks = [
   ["lint", bin("oxlint"), ["--type-aware", "--deny-warnings"]],
   ["types", bin("tsc"), ["--noEmit"]],
   ["types of the console's page", bin("tsc"), ["--noEmit", "--project", "src/tools/console/page"]],
-  ["layers", process.execPath, [join(root, "scripts", "check-layers.mjs")]],
+  ["layers", process.execPath, [join(root, "scripts", "check-layers.ts")]],
   ["documentation", process.execPath, [join(root, "scripts", "run-ts.mjs"), "scripts/docs/main.ts", "--check"]],
   ["map of the tests", bin("vitest"), ["run", "--project=integration", "test/ci/map.test.ts"]],
   ["unused code", bin("knip"), []],

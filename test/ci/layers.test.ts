@@ -76,7 +76,7 @@ beforeAll(() => {
   for (const each of cases) write(fileOf(each), each[1]);
   write("alarm/a.ts", 'import type { B } from "./b.ts";');
   write("alarm/b.ts", 'import "./a.ts";');
-  const script = join(import.meta.dirname, "../../scripts/check-layers.mjs");
+  const script = join(import.meta.dirname, "../../scripts/check-layers.ts");
   const result = spawnSync(process.execPath, [script, project], { encoding: "utf8" });
   problems = result.stderr.split("\n");
   status = result.status;

@@ -1,4 +1,4 @@
-// node scripts/check-layers.mjs [PROJECT]: enforces the rules of ARCHITECTURE.md on PROJECT/src. Fails on an upward import, an
+// node scripts/check-layers.ts [PROJECT]: enforces the rules of ARCHITECTURE.md on PROJECT/src. Fails on an upward import, an
 // import cycle, direct use of clocks, randomness or I/O outside the host files, and asynchronous code in a core.
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
@@ -358,7 +358,7 @@ function lint(paths, rules) {
     const { diagnostics, number_of_files: linted } = JSON.parse(result.stdout);
     if (linted !== paths.length) problems.push(`oxlint read ${linted} of ${paths.length} files`);
     for (const { filename, labels, message } of diagnostics)
-      problems.push(`${filename}:${labels[0]?.span.line}: ${message} (see "host" and "cores" in check-layers.mjs)`);
+      problems.push(`${filename}:${labels[0]?.span.line}: ${message} (see "host" and "cores" in check-layers.ts)`);
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
