@@ -43,7 +43,6 @@ async function measure(cluster: AutoJoinCluster): Promise<string> {
 }
 
 export async function autoJoin(options: OptionsOf<"auto-join">): Promise<void> {
-  // The benchmark runs from a bundle, which cannot find the checkout by its own path.
   process.env["QUORATE_BIN"] ??= resolve(options.root, "bin");
   // The cluster keeps its data in the temporary directory.
   process.env["TMPDIR"] = options.work;

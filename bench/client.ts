@@ -19,7 +19,7 @@ export async function client({ root, work, rounds, etcd }: OptionsOf<"client">):
   const results = libraries.map((): Rates[][] => []);
   for (let round = 0; round < rounds; round++) {
     for (const [index, library] of libraries.entries())
-      results[index].push(await runGenerator("client-load.mjs", { library, endpoint }));
+      results[index].push(await runGenerator("client-load.ts", { library, endpoint }));
   }
   await server.stop();
   console.log("| workload | quorate/client, per s | etcd3 | ratio | quorate/client, per CPU-s | etcd3 | ratio |");

@@ -43,7 +43,7 @@ test("each npm script runs the scenario of its name", () => {
   const manifest = readFileSync(new URL("../package.json", import.meta.url), "utf8");
   const { scripts } = JSON.parse(manifest) as { scripts: Record<string, string> };
   for (const name of ["soak", ...Object.keys(scripts).filter((each) => each.startsWith("bench:"))]) {
-    expect(parse(scripts[name].replace("node scripts/bench.mjs", "")).name).toBe(name.replace("bench:", ""));
+    expect(parse(scripts[name].replace("node scripts/bench.ts", "")).name).toBe(name.replace("bench:", ""));
   }
 });
 

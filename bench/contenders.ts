@@ -14,9 +14,9 @@ interface Selection {
   readonly "other-node"?: string | undefined;
 }
 
-const fetchAdvice = '"node scripts/fetch-peers.mjs" fetches upstream etcd';
+const fetchAdvice = '"node scripts/fetch-peers.ts" fetches upstream etcd';
 
-/** @param name - a program that scripts/fetch-peers.mjs installs, such as `etcd37`. */
+/** @param name - a program that scripts/fetch-peers.ts installs, such as `etcd37`. */
 export function peerPath(root: string, name: string, folder = process.env["QUORATE_PEERS"]): string {
   return resolve(folder ?? join(root, "node_modules", ".cache", "peers"), name);
 }

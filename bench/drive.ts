@@ -1,11 +1,11 @@
 /** Runs the load generators, which have their own processes. */
 import { spawn } from "node:child_process";
-import { fileURLToPath } from "node:url";
+import { join } from "node:path";
 import type { Job, Result } from "./load.ts";
 
-/** @param name - a program that scripts/bench.mjs bundles next to the runner. */
+/** @param name - relative to this folder. */
 export function programPath(name: string): string {
-  return fileURLToPath(new URL(name, import.meta.url));
+  return join(import.meta.dirname, name);
 }
 
 /**
@@ -14,7 +14,7 @@ export function programPath(name: string): string {
  * @param atEdge - called at the start and at the end of the measured time.
  */
 export function drive(job: Job, atEdge?: () => void): Promise<Result> {
-  return runGenerator("load.mjs", job, atEdge);
+  return runGenerator("load.ts", job, atEdge);
 }
 
 export function runGenerator<Result>(generator: string, job: object, atEdge?: () => void): Promise<Result> {

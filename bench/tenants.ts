@@ -30,7 +30,7 @@ class Load {
   readonly #child: ChildProcess;
 
   constructor(job: TenantJob) {
-    this.#child = fork(programPath("tenant-process.mjs"), [JSON.stringify(job)]);
+    this.#child = fork(programPath("tenant-process.ts"), [JSON.stringify(job)]);
     if (job.role === "greedy" && this.#child.pid !== undefined) setPriority(this.#child.pid, greedyNiceness);
   }
 

@@ -5,8 +5,8 @@ import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from "n
 import { builtinModules, isBuiltin } from "node:module";
 import { tmpdir } from "node:os";
 import { join, posix, resolve } from "node:path";
-import { parseSync, Visitor } from "oxc-parser";
-import { root } from "./setup.mjs";
+import { type CallExpression, type NewExpression, type Node, parseSync, Visitor } from "oxc-parser";
+import { root } from "./setup.ts";
 
 /**
  * Folders and files below src/ that may use Node.js, src/platform/node and any package directly. All other code gets clock,
@@ -77,7 +77,7 @@ const asynchronousCoreFiles = ["base/failpoint-path.ts", "base/failpoints.ts", "
 /** Packages, and built-in modules or some of their exports, that only compute. */
 const purePackages = ["@bufbuild/protobuf/wire", "cborg", "diff", "yaml"];
 const pureModules = ["buffer", "events", "stream", "stream/promises", "string_decoder", "path", "util", "zlib"];
-const pureExports = {
+const pureExports: Record<string, string[]> = {
   crypto: [
     "constants",
     "createHash",
@@ -140,7 +140,7 @@ const belowEmbed = [
 ];
 
 /** Layer (longest folder prefix below src/) → the layers it may import besides itself. */
-const allowed = {
+const allowed: Record<string, string[]> = {
   base: [],
   x509: ["base"],
   platform: ["base", "x509"],
@@ -247,38 +247,40 @@ const allowed = {
 };
 
 const source = join(resolve(process.argv[2] ?? root), "src");
-const files = readdirSync(source, { recursive: true })
+const files = readdirSync(source, { recursive: true, encoding: "utf8" })
   .map((name) => name.split("\\").join("/"))
   .filter((name) => /\.[cm]?[jt]sx?$/.test(name));
-const problems = [];
+const problems: string[] = [];
 
-function layerOf(file) {
+function layerOf(file: string): string {
   const parts = file.split("/");
   const prefixes = parts.map((_, index) => parts.slice(0, index + 1).join("/"));
   return prefixes.findLast((prefix) => prefix in allowed) ?? parts[0];
 }
 
-const isTest = (file) => /\.test\.tsx?$/.test(file);
-const isHost = (file) => host.some((path) => (path.endsWith("/") ? file.startsWith(path) : file === path));
-const isCore = (file) => cores.includes(layerOf(file)) && !asynchronousCoreFiles.includes(file);
+const isTest = (file: string) => /\.test\.tsx?$/.test(file);
+const isHost = (file: string) => host.some((path) => (path.endsWith("/") ? file.startsWith(path) : file === path));
+const isCore = (file: string) => cores.includes(layerOf(file)) && !asynchronousCoreFiles.includes(file);
 
 /** Returns the modules that a file imports, and reports the syntax for which the linter has no rule. */
-function scan(file) {
+function scan(file: string): string[] {
   const text = readFileSync(join(source, file), "utf8");
   const { program, errors } = parseSync(file, text);
   if (errors.length > 0) problems.push(`${file}: ${errors[0].message}`);
-  const report = (node, message) =>
+  const report = (node: Node, message: string) =>
     problems.push(`${file}:${text.slice(0, node.start).split("\n").length}: ${message}`);
-  const names = [];
-  const addImport = (node) => {
-    if (typeof node.source?.value === "string") names.push(node.source.value);
+  const names: string[] = [];
+  const addImport = (node: Node & { source: Node | null }) => {
+    if (node.source?.type === "Literal" && typeof node.source.value === "string") names.push(node.source.value);
     else if (node.source) report(node, "the module name of an import must be a string literal");
   };
-  const checkDate = (node) => {
-    if (isHost(file) || node.callee.name !== "Date") return;
+  const checkDate = (node: CallExpression | NewExpression) => {
+    if (isHost(file) || node.callee.type !== "Identifier" || node.callee.name !== "Date") return;
     if (node.type === "CallExpression" || node.arguments.length === 0) report(node, "Date reads the host's clock");
   };
-  const checkAwait = (node) => isCore(file) && node.await !== false && report(node, "await in a core");
+  const checkAwait = (node: Node & { await?: boolean }) => {
+    if (isCore(file) && node.await !== false) report(node, "await in a core");
+  };
   new Visitor({
     ImportDeclaration: addImport,
     ImportExpression: addImport,
@@ -294,7 +296,7 @@ function scan(file) {
 }
 
 /** Returns the source files that a file imports. */
-function checkImports(file) {
+function checkImports(file: string): string[] {
   const layer = layerOf(file);
   const targets = [];
   for (const name of scan(file)) {
@@ -316,7 +318,7 @@ function checkImports(file) {
 }
 
 /** The linter's rules for files that are not host files. */
-function restrictions({ core }) {
+function restrictions({ core }: { core: boolean }): object {
   const modules = [...new Set([...builtinModules.map((name) => name.replace("node:", "")), "sea", "sqlite", "test"])];
   const paths = modules
     .filter((name) => !pureModules.includes(name))
@@ -341,7 +343,7 @@ function restrictions({ core }) {
   };
 }
 
-function lint(paths, rules) {
+function lint(paths: readonly string[], rules: object): void {
   if (paths.length === 0) return;
   const folder = mkdtempSync(join(tmpdir(), "quorate-layers-"));
   try {
@@ -355,7 +357,10 @@ function lint(paths, rules) {
     const result = spawnSync(process.execPath, args, { cwd: source, encoding: "utf8", maxBuffer: 2 ** 28 });
     if (!result.stdout?.startsWith("{"))
       throw new Error(`oxlint failed: ${result.error ?? result.stdout + result.stderr}`);
-    const { diagnostics, number_of_files: linted } = JSON.parse(result.stdout);
+    const { diagnostics, number_of_files: linted } = JSON.parse(result.stdout) as {
+      diagnostics: { filename: string; labels: { span: { line: number } }[]; message: string }[];
+      number_of_files: number;
+    };
     if (linted !== paths.length) problems.push(`oxlint read ${linted} of ${paths.length} files`);
     for (const { filename, labels, message } of diagnostics)
       problems.push(`${filename}:${labels[0]?.span.line}: ${message} (see "host" and "cores" in check-layers.ts)`);
@@ -364,7 +369,7 @@ function lint(paths, rules) {
   }
 }
 
-const imports = new Map();
+const imports = new Map<string, string[]>();
 for (const file of files) {
   if (!(layerOf(file) in allowed)) problems.push(`${file}: no layer is declared for ${layerOf(file)}`);
   if (!isTest(file)) imports.set(file, checkImports(file));
@@ -399,8 +404,8 @@ const together = [
 ];
 
 // Type imports count towards a cycle too: a reader of one file needs the others.
-const state = new Map();
-function visit(file, path) {
+const state = new Map<string, "open" | "done">();
+function visit(file: string, path: readonly string[]): void {
   if (state.get(file) === "done" || !imports.has(file)) return;
   if (state.get(file) === "open") {
     const cycle = path.slice(path.indexOf(file));
@@ -409,7 +414,7 @@ function visit(file, path) {
     return;
   }
   state.set(file, "open");
-  for (const target of imports.get(file)) visit(target, [...path, file]);
+  for (const target of imports.get(file)!) visit(target, [...path, file]);
   state.set(file, "done");
 }
 for (const file of imports.keys()) visit(file, []);

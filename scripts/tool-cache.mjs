@@ -1,6 +1,6 @@
 // @ts-check
 // The third-party programs of tests and benchmarks, installed once per machine and shared by all checkouts. An entry is a
-// link NAME-DIGEST to a complete installation. This file is JavaScript because scripts import it before `npm ci`.
+// link NAME-DIGEST to a complete installation. This file is JavaScript because .ci/run uses it before it installs Node.js 26.
 import { createHash } from "node:crypto";
 import { chmodSync, existsSync, lstatSync, mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync } from "node:fs";
 import { homedir } from "node:os";

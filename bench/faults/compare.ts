@@ -58,7 +58,7 @@ export async function faults(options: OptionsOf<"faults">): Promise<Sample[]> {
 
 /** @returns undefined if the trial failed, which prints the reason. */
 async function runIsolated(trial: Trial): Promise<Figures | undefined> {
-  const args = [...unshareArguments(), process.execPath, programPath("faults-trial.mjs"), JSON.stringify(trial)];
+  const args = [...unshareArguments(), process.execPath, programPath("faults/trial.ts"), JSON.stringify(trial)];
   // A proxy from the environment would be unreachable.
   const child = spawn("unshare", args, { stdio: ["ignore", "pipe", "inherit"], env: { PATH: process.env["PATH"] } });
   const kill = (): void => void child.kill("SIGKILL");

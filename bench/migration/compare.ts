@@ -34,7 +34,7 @@ export async function migration(options: OptionsOf<"migration">): Promise<Partia
   const { root, megabytes, rate, contender } = options;
   const kubernetes = resolve(process.env["QUORATE_KUBERNETES"] ?? join(root, "node_modules", ".cache", "kubernetes"));
   checkPrerequisites(kubernetes);
-  const upstream = (name: string) => requireFile(peerPath(root, name), '; run "node scripts/fetch-peers.mjs"');
+  const upstream = (name: string) => requireFile(peerPath(root, name), '; run "node scripts/fetch-peers.ts"');
   const servers = { quorate: quorateOf(root).command, etcd: upstream("etcd37") };
   const tools = { quorate: join(root, "bin", "quorate"), etcdctl: upstream("etcdctl37") };
   if (options.logs !== undefined) mkdirSync(options.logs, { recursive: true });
@@ -58,7 +58,7 @@ function checkPrerequisites(kubernetes: string): void {
     if (spawnSync(name, ["-V"]).error !== undefined) throw new UsageError(`migration needs the program ${name}`);
   }
   for (const name of ["kube-apiserver", "kube-controller-manager", "kwok", "kwok-stages.yaml"]) {
-    requireFile(join(kubernetes, name), '; run "node scripts/fetch-kubernetes.mjs"');
+    requireFile(join(kubernetes, name), '; run "node scripts/fetch-kubernetes.ts"');
   }
 }
 
@@ -66,7 +66,7 @@ async function runIsolated(job: Job, kubernetes: string): Promise<Result> {
   const namespaces = ["--net", "--uts", "--pid", "--mount-proc", "--kill-child"];
   const child = spawn(
     "unshare",
-    [...namespaces, process.execPath, programPath("migration-run.mjs"), JSON.stringify(job)],
+    [...namespaces, process.execPath, programPath("migration/run.ts"), JSON.stringify(job)],
     {
       stdio: ["ignore", "inherit", "inherit"],
       env: { PATH: process.env["PATH"], QUORATE_KUBERNETES: kubernetes },

@@ -6,7 +6,6 @@ import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync } from "node:fs";
 import { createInterface } from "node:readline";
-import { programPath } from "../drive.ts";
 import type { Cut, Rules } from "./delay-line.ts";
 
 export const voterHosts = [1, 2, 3, 4, 5];
@@ -49,9 +48,9 @@ export class Network {
   constructor() {
     createHosts(hosts);
     // Node.js cannot open a TUN device, so socat opens it and then executes the delay line.
-    const socat = ["socat", "TUN,tun-name=delay,iff-no-pi,nonblock", "EXEC:node migration-delay-line.mjs,nofork"];
+    const socat = ["socat", "TUN,tun-name=delay,iff-no-pi,nonblock", "EXEC:node delay-line.ts,nofork"];
     this.#delayLine = spawn("ip", ["netns", "exec", "router", "nice", "-n", "-20", ...socat], {
-      cwd: programPath("."),
+      cwd: import.meta.dirname,
       stdio: ["ignore", "ignore", "inherit", "ipc"],
     });
     this.#delayLine.once("exit", (code) => {

@@ -31,7 +31,7 @@ export async function production(options: OptionsOf<"production">): Promise<Samp
 }
 
 function generatorOf({ generator, root }: OptionsOf<"production">): Generator {
-  const drive: Generator = (job) => runGenerator("production-load.mjs", job);
+  const drive: Generator = (job) => runGenerator("production/load.ts", job);
   if (generator === "quorate") return drive;
   const executable = buildEtcdGenerator(root);
   return (job) =>

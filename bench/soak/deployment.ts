@@ -2,6 +2,7 @@
 import { execFileSync } from "node:child_process";
 import { mkdirSync, rmSync } from "node:fs";
 import { join, resolve } from "node:path";
+import { buildSync } from "esbuild";
 import { createOldDataDir } from "../../sim/age/old-data-dir.ts";
 import { createNodePlatform, createStderrLogger } from "../../src/platform/node/index.ts";
 import { freePorts, memberFlags } from "../../test/support/process.ts";
@@ -22,11 +23,20 @@ export async function deploy(options: OptionsOf<"soak">, tls: Chain | undefined)
   mkdirSync(logs, { recursive: true });
   const addon = join(work, "malloc-in-use.node");
   execFileSync("cc", ["-std=gnu23", "-shared", "-fPIC", "-o", addon, resolve("bench", "soak", "malloc-in-use.c")]);
+  // Stripping its types would add 20 MiB to each measured process.
+  const probe = join(work, "probe.mjs");
+  buildSync({
+    entryPoints: [join(import.meta.dirname, "probe.ts")],
+    outfile: probe,
+    bundle: true,
+    platform: "node",
+    format: "esm",
+  });
   const start = async (name: string, url: string, args: readonly string[], dataDir?: string): Promise<SoakProcess> => {
     const logFile = join(logs, `${name}.log`);
     rmSync(logFile, { force: true });
     const limitMiB = options["memory-limit"];
-    const started = new SoakProcess({ root, addon, name, url, args, dataDir, logFile, tls, limitMiB });
+    const started = new SoakProcess({ root, addon, probe, name, url, args, dataDir, logFile, tls, limitMiB });
     await started.waitUntilHealthy();
     return started;
   };

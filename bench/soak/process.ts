@@ -6,7 +6,6 @@ import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { inheritedEnv, ServerProcess } from "../../test/support/process.ts";
 import { eventually } from "../../test/support/eventually.ts";
-import { programPath } from "../drive.ts";
 import { usageOf } from "../usage.ts";
 import type { Chain } from "./certificates.ts";
 import type { ProbeResult } from "./probe.ts";
@@ -26,6 +25,8 @@ export interface SoakProcessConfig {
   readonly root: string;
   /** The compiled `malloc-in-use.c`. */
   readonly addon: string;
+  /** The bundle of probe.ts. */
+  readonly probe: string;
   readonly name: string;
   readonly url: string;
   /** The arguments of `etcd`. */
@@ -59,7 +60,7 @@ export class SoakProcess {
     this.url = url;
     this.name = config.name;
     this.logFile = logFile;
-    const flags = [`--import=${programPath("soak-probe.mjs")}`, join(config.root, "bin", "etcd"), ...config.args];
+    const flags = [`--import=${config.probe}`, join(config.root, "bin", "etcd"), ...config.args];
     // Node.js skips the launcher's shell lines, which set MALLOC_ARENA_MAX.
     const env = {
       MALLOC_ARENA_MAX: "1",

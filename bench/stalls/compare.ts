@@ -94,7 +94,7 @@ async function runOnCluster(
 
 async function measure(cluster: RunningCluster, run: () => Promise<unknown>, seconds: number): Promise<Measurement> {
   const termBefore = await highestTerm(cluster);
-  const probe = new Worker(new URL("stalls-probe.mjs", import.meta.url), { workerData: cluster.metricsPorts });
+  const probe = new Worker(new URL("probe.ts", import.meta.url), { workerData: cluster.metricsPorts });
   await once(probe, "message");
   let peak = 0;
   const sampler = setInterval(() => (peak = Math.max(peak, cluster.memory().anonymous)), memorySampleMs);

@@ -1,4 +1,4 @@
-/** Written by scripts/generate-crc32c.mjs (`npm run generate`). */
+/** Written by scripts/generate-crc32c.ts (`npm run generate`). */
 /** Bytes that `fold` needs before and after its input. The input must be longer than this. */
 export const foldRestBytes = 1264;
 export const crc32cCode: string =

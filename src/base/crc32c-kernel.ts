@@ -1,4 +1,4 @@
-/** The WebAssembly loops from scripts/generate-crc32c.mjs, for long inputs. */
+/** The WebAssembly loops from scripts/generate-crc32c.ts, for long inputs. */
 import { crc32cCode, foldRestBytes } from "./crc32c-code.ts";
 
 /** The input follows the tables and a region that stays zero. */

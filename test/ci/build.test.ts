@@ -1,4 +1,4 @@
-/** Runs `build` of scripts/setup.mjs in a tree whose build script only records the sources. */
+/** Runs `build` of scripts/setup.ts in a tree whose build script only records the sources. */
 import { copyFileSync, mkdirSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
@@ -6,7 +6,7 @@ import { removeFolder, root, runSync, temporaryFolder } from "../support/process
 
 const buildScript = `
 import { writeFileSync } from "node:fs";
-import { sourcesDigest } from "./setup.mjs";
+import { sourcesDigest } from "./setup.ts";
 writeFileSync("dist/.built", sourcesDigest());
 console.log("built");`;
 
@@ -14,9 +14,9 @@ test("builds again after a source changed or was deleted, whatever its modificat
   const cwd = temporaryFolder();
   onTestFinished(() => removeFolder(cwd));
   for (const folder of ["src", "dist", "scripts/sbom"]) mkdirSync(join(cwd, folder), { recursive: true });
-  copyFileSync(join(root, "scripts/setup.mjs"), join(cwd, "scripts/setup.mjs"));
-  writeFileSync(join(cwd, "scripts/build.mjs"), buildScript);
-  const args = ["--eval", 'import("./scripts/setup.mjs").then(({ build }) => build())'];
+  copyFileSync(join(root, "scripts/setup.ts"), join(cwd, "scripts/setup.ts"));
+  writeFileSync(join(cwd, "scripts/build.ts"), buildScript);
+  const args = ["--eval", 'import("./scripts/setup.ts").then(({ build }) => build())'];
   const source = join(cwd, "src/main.ts");
 
   for (const text of ["one", "two"]) {

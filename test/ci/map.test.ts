@@ -109,7 +109,7 @@ describe.runIf(process.platform === "linux" && isCheckout)("test/README.md", () 
     ["helm-full", "test/README.md", false],
     ["helm-full", "test/backup/restore.test.ts", false],
     ["installation", "README.md", true],
-    ["upstream-controls", "scripts/fetch-peers.mjs", true],
+    ["upstream-controls", "scripts/fetch-peers.ts", true],
     ["upstream-controls", "src/raft/raft.ts", false],
     ["a-step-without-a-row", "CONTRIBUTING.md", true],
   ])("%s is invalidated by %s: %s", (step, path, isInput) => {

@@ -30,7 +30,7 @@ function node(...args: string[]): Promise<RunResult> {
 
 test("every example in the reference page runs unchanged", { timeout: examplesMs }, async () => {
   const page = join(root, "docs", "reference", "testing-library.md");
-  const { code, stdout, stderr } = await node(join(root, "scripts", "page-examples.mjs"), page, project);
+  const { code, stdout, stderr } = await node(join(root, "scripts", "page-examples.ts"), page, project);
   expect(stderr).toBe("");
   expect(code).toBe(0);
   expect(stdout.match(/: works$/gm)?.length).toBeGreaterThanOrEqual(4);

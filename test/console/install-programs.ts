@@ -8,7 +8,7 @@ export function setup(): void {
   const options = { cwd: root, stdio: "inherit" } as const;
   if (findChromium() === undefined) execFileSync("bash", [".ci/install-tools", "chromium"], options);
   if (externalProgram("etcd36") === undefined)
-    execFileSync(process.execPath, ["scripts/fetch-peers.mjs", "3.6"], options);
+    execFileSync(process.execPath, ["scripts/fetch-peers.ts", "3.6"], options);
 }
 
 export function findChromium(): string | undefined {

@@ -6,7 +6,7 @@ import { root } from "../support/process.ts";
 
 export function setup(): void {
   execFileSync("bash", [join(root, ".ci", "install-tools"), "kubernetes-server"], { stdio: "inherit" });
-  execFileSync(process.execPath, [join(root, "scripts", "fetch-peers.mjs"), ...releasesOr("3.7")], {
+  execFileSync(process.execPath, [join(root, "scripts", "fetch-peers.ts"), ...releasesOr("3.7")], {
     stdio: "inherit",
   });
 }

@@ -4,14 +4,12 @@ import { mkdirSync, readdirSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join, resolve } from "node:path";
 import { parseArgs } from "node:util";
-import { isMainThread } from "node:worker_threads";
 import { type Release, releases, requireUpstreamEtcd } from "../interop/upstream-etcd.ts";
 import { Coverage } from "./coverage.ts";
 import { generatePlan, type PlanOptions } from "./generator/generate.ts";
 import { type Difference, type Mode, type Plan, readPlan, writePlan } from "./plan.ts";
 import { runPlan, smallCache } from "./run.ts";
 import { shrink } from "./shrink.ts";
-import { serveNetwork } from "./transitions/network.ts";
 import { runTransitions } from "./transitions/run.ts";
 import { ciSettings, selectedSettings } from "./transitions/schedule.ts";
 
@@ -201,14 +199,10 @@ async function comparePlans(): Promise<number> {
 }
 
 async function main(): Promise<number> {
-  // The test runs as a bundle, whose location does not identify the checkout.
-  process.env["QUORATE_BIN"] ??= resolve("bin");
-  process.env["QUORATE_PEERS"] ??= resolve("node_modules/.cache/peers");
   if (options.mode === "transition") return compareTransitions();
   const status = await comparePlans();
   return options.ci === true && options.mode === undefined ? Math.max(status, await compareTransitions()) : status;
 }
 
-if (!isMainThread) serveNetwork();
-else if (options.help === true) console.log(usage);
+if (options.help === true) console.log(usage);
 else process.exitCode = await main();

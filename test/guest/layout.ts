@@ -1,8 +1,7 @@
 /** The addresses, files and image names that the build of the guest and its tests share. */
 import { join } from "node:path";
 
-/** The build runs as a bundle in another folder, so it cannot derive this from its own path. */
-export const checkout = process.cwd();
+export const checkout = join(import.meta.dirname, "..", "..");
 
 /** The files in build/etc repeat these. */
 export const [hostAddress, guestAddress, podSubnet] = ["192.168.0.1", "192.168.0.10", "10.244.0.0/24"];

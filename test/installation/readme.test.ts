@@ -50,7 +50,7 @@ describe("the Install section", () => {
   test("adds the package to a project", () => expectWorkingDependency(project));
 
   test("the manual's examples work with every test runner", () => {
-    const printed = shell.run(`node scripts/page-examples.mjs docs/reference/testing-library.md "${project}"`);
+    const printed = shell.run(`node scripts/page-examples.ts docs/reference/testing-library.md "${project}"`);
     expect(printed).not.toContain("skipped");
   });
 

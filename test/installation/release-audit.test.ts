@@ -30,7 +30,7 @@ test.each([
     sbomPath,
     "dist/tools/commit.txt",
   ]);
-  const scripts = { prepare: "true", "audit:bundled": `node "${root}/scripts/run-ts.mjs" scripts/sbom/audit.ts` };
+  const scripts = { prepare: "true", "audit:bundled": `node "${root}/scripts/sbom/audit.ts"` };
   repository.write("package.json", JSON.stringify({ version: quorateVersion, scripts }, undefined, 2));
   repository.git("tag", `v${quorateVersion}`, repository.commit());
   const result = await repository.script("main", ["portable", `--tag=v${quorateVersion}`], {

@@ -8,7 +8,7 @@ export const hasGo = spawnSync("go", ["version"]).status === 0;
 export const buildMs = 600_000;
 
 /**
- * `source` is a subdirectory of this one. The flags match those of `scripts/fetch-peers.mjs`, so that its build cache
+ * `source` is a subdirectory of this one. The flags match those of `scripts/fetch-peers.ts`, so that its build cache
  * is reused.
  */
 export function buildGo(source: string, output: string, env: NodeJS.ProcessEnv = {}): void {

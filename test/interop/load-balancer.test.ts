@@ -10,7 +10,7 @@ import { eventually, TestCluster } from "../support/cluster.ts";
 import { freePorts, externalProgram, program, runAsync } from "../support/process.ts";
 
 const haproxy = externalProgram("haproxy");
-const skipped = haproxy === undefined ? " (skipped: node scripts/fetch-peers.mjs haproxy installs it)" : "";
+const skipped = haproxy === undefined ? " (skipped: node scripts/fetch-peers.ts haproxy installs it)" : "";
 
 const children: ChildProcess[] = [];
 let cluster: TestCluster | undefined;

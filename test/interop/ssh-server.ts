@@ -18,7 +18,7 @@ export interface SshServer {
 
 /** The reason why an SSH server cannot run here, or undefined if it can. */
 export function sshMissing(): string | undefined {
-  if (externalProgram("sshd") === undefined) return "node scripts/fetch-peers.mjs sshd installs it";
+  if (externalProgram("sshd") === undefined) return "node scripts/fetch-peers.ts sshd installs it";
   try {
     runSync("ssh", ["-V"]);
     return undefined;

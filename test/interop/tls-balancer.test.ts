@@ -20,7 +20,7 @@ import { clientFlags, etcdctl, httpsRequest, TlsMember } from "../support/tls-me
 
 const haproxy = externalProgram("haproxy");
 const missing =
-  certificatesMissing ?? (haproxy === undefined ? "node scripts/fetch-peers.mjs haproxy installs it" : undefined);
+  certificatesMissing ?? (haproxy === undefined ? "node scripts/fetch-peers.ts haproxy installs it" : undefined);
 const title = `behind a load balancer that terminates TLS${missing === undefined ? "" : ` (skipped: ${missing})`}`;
 
 describe.skipIf(missing !== undefined)(title, { timeout: 2 * defaultTimeoutMs }, () => {

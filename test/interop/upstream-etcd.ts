@@ -47,13 +47,13 @@ export function upstreamEtcd(release: Release | Prerelease): UpstreamEtcd | unde
 export function requireUpstreamEtcd(release: Release | Prerelease): UpstreamEtcd {
   const found = upstreamEtcd(release);
   if (found === undefined)
-    throw new Error(`upstream etcd ${release} is not installed: run node scripts/fetch-peers.mjs`);
+    throw new Error(`upstream etcd ${release} is not installed: run node scripts/fetch-peers.ts`);
   return found;
 }
 
 /** Title of a suite, with the reason when it is skipped. */
 export function titleFor(release: Release | Prerelease, title: string): string {
   const missing =
-    upstreamEtcd(release) === undefined ? " (skipped: node scripts/fetch-peers.mjs installs upstream etcd)" : "";
+    upstreamEtcd(release) === undefined ? " (skipped: node scripts/fetch-peers.ts installs upstream etcd)" : "";
   return `upstream etcd ${release}: ${title}${missing}`;
 }

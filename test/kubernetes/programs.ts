@@ -1,5 +1,5 @@
 /**
- * Locates the Kubernetes programs, which scripts/fetch-kubernetes.mjs builds. `QUORATE_KUBERNETES` overrides the
+ * Locates the Kubernetes programs, which scripts/fetch-kubernetes.ts builds. `QUORATE_KUBERNETES` overrides the
  * directory.
  */
 import { existsSync } from "node:fs";

@@ -1,5 +1,8 @@
 // @ts-check
-/** Preloaded into a server. Responds to each IPC message with the bytes that are live after a garbage collection. */
+/**
+ * Preloaded into a server. Responds to each IPC message with the bytes that are live after a garbage collection. This file is
+ * JavaScript, because stripping types would add to the server's memory.
+ */
 import { getHeapSpaceStatistics, setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { isMainThread } from "node:worker_threads";

@@ -1,4 +1,4 @@
-/** The commit that `build` of scripts/setup.mjs records, in a tree whose build script writes no bundle. */
+/** The commit that `build` of scripts/setup.ts records, in a tree whose build script writes no bundle. */
 import { renameSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -7,19 +7,19 @@ import { Repository } from "./repository.ts";
 
 const buildScript = `
 import { writeFileSync } from "node:fs";
-import { commitPath, recordCommit, sourcesDigest } from "./setup.mjs";
+import { commitPath, recordCommit, sourcesDigest } from "./setup.ts";
 writeFileSync(commitPath, "unknown");
 recordCommit();
 writeFileSync("dist/.built", sourcesDigest());
 console.log("built");`;
 
 test("the record follows HEAD without a rebuild, and never names a commit with other sources", () => {
-  using repository = new Repository(["scripts/setup.mjs", "scripts/sbom", ".gitignore"]);
-  repository.write("scripts/build.mjs", buildScript);
+  using repository = new Repository(["scripts/setup.ts", "scripts/sbom", ".gitignore"]);
+  repository.write("scripts/build.ts", buildScript);
   repository.write("dist/tools/commit.txt", "");
   repository.write("src/main.ts", "one");
   const build = (folder = "."): [isRebuilt: boolean, commit: string] => {
-    const args = ["--eval", 'import("./scripts/setup.mjs").then(({ build }) => build())'];
+    const args = ["--eval", 'import("./scripts/setup.ts").then(({ build }) => build())'];
     const { code, stdout, stderr } = runSync(process.execPath, args, { cwd: join(repository.folder, folder) });
     expect(code, stderr).toBe(0);
     return [stdout === "built\n", repository.read(`${folder}/dist/tools/commit.txt`).trim()];

@@ -51,8 +51,8 @@ export class Repository implements Disposable {
     env: Record<string, string> = {},
     wrapper: readonly string[] = [],
   ): Promise<RunResult> {
-    const [program, ...command] = [...wrapper, process.execPath, join(root, "scripts/run-ts.mjs")];
-    return runAsync(program, [...command, `scripts/release/${name}.ts`, ...args], env, this.folder, 300_000);
+    const [program, ...command] = [...wrapper, process.execPath, join(root, `scripts/release/${name}.ts`)];
+    return runAsync(program, [...command, ...args], env, this.folder, 300_000);
   }
 
   [Symbol.dispose](): void {

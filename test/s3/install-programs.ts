@@ -7,5 +7,5 @@ import { root } from "../support/process.ts";
 export function setup(): void {
   const tools = ["seaweedfs", "garage", "kubernetes-server", "kubeadm", "age", ...(isSample ? [] : ["ceph"])];
   execFileSync("bash", [join(root, ".ci", "install-tools"), ...tools], { stdio: "inherit" });
-  execFileSync(process.execPath, [join(root, "scripts", "fetch-peers.mjs"), "3.6"], { stdio: "inherit" });
+  execFileSync(process.execPath, [join(root, "scripts", "fetch-peers.ts"), "3.6"], { stdio: "inherit" });
 }

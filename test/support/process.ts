@@ -320,7 +320,7 @@ export class ServerProcess {
   }
 }
 
-/** Path of a third-party program that scripts/fetch-peers.mjs installs, or undefined if it is missing. */
+/** Path of a third-party program that scripts/fetch-peers.ts installs, or undefined if it is missing. */
 export function externalProgram(name: string): string | undefined {
   const path = join(process.env["QUORATE_PEERS"] ?? join(root, "node_modules", ".cache", "peers"), name);
   return existsSync(path) ? path : undefined;

@@ -20,7 +20,7 @@ const writeBytesMax = 128 * 1024;
 const oversleptMsMax = 5;
 const flags = { asyncRead: 1, bigWrites: 1 << 5, keepCache: 2, setsSize: 1 << 3 };
 
-const path = process.argv[1];
+const path = process.argv[2];
 const file = openSync(path, "r+");
 const device = openSync("/dev/fuse", "r+");
 const settings = { readMs: 0, nextReadMs: 0, dropsCache: false, bytesPerSecond: 0 };

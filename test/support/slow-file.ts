@@ -3,7 +3,7 @@ import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { on } from "node:events";
 import { existsSync } from "node:fs";
 import { open } from "node:fs/promises";
-import { resolve } from "node:path";
+import { join } from "node:path";
 
 export interface SlowFileSettings {
   /** The delay of every read. */
@@ -28,11 +28,7 @@ export class SlowFile {
 
   private constructor(path: string) {
     this.#path = path;
-    // Node.js 20 cannot run TypeScript.
-    const source = execFileSync("node_modules/.bin/esbuild", [resolve("test/support/slow-file-server.ts")], {
-      encoding: "utf8",
-    });
-    this.#server = spawn(process.execPath, ["--input-type=module", "--eval", source, path], {
+    this.#server = spawn(process.execPath, [join(import.meta.dirname, "slow-file-server.ts"), path], {
       stdio: ["ignore", "inherit", "inherit", "ipc"],
     });
     this.#server.on("message", (message) => (this.hasHung ||= message === "hung"));

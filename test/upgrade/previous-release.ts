@@ -1,6 +1,6 @@
 /** Builds the previous release from the repository's history. */
 import { execFileSync } from "node:child_process";
-import { cpSync } from "node:fs";
+import { cpSync, globSync } from "node:fs";
 import { join } from "node:path";
 import { cachedTool } from "../../scripts/tool-cache.mjs";
 import { removeFolder, root, temporaryFolder } from "../support/process.ts";
@@ -31,7 +31,8 @@ function buildInto(folder: string): void {
   try {
     execFileSync("git", ["archive", `--output=${join(cwd, "source.tar")}`, previousRelease.commit], { cwd: root });
     execFileSync("tar", ["-xf", "source.tar"], { cwd });
-    const script = 'import { build, install } from "./scripts/setup.mjs"; install(); build();';
+    const [setup] = globSync("scripts/setup.{mjs,ts}", { cwd });
+    const script = `import { build, install } from "./${setup}"; install(); build();`;
     execFileSync(process.execPath, ["--input-type=module", "--eval", script], { cwd });
     for (const part of ["package.json", "bin", "dist"])
       cpSync(join(cwd, part), join(folder, part), { recursive: true });

@@ -25,7 +25,7 @@ runs:
       with:
         path: /var/cache/quorate-tools
         # A stale key costs only time, because each entry is named after its own recipe.
-        key: tools-${{ inputs.steps }}-${{ hashFiles('.ci/install-tools', '.python-version', 'scripts/fetch-*.mjs', 'test/upgrade/previous-release.ts', 'test/upstream/suites.ts') }}
+        key: tools-${{ inputs.steps }}-${{ hashFiles('.ci/install-tools', '.python-version', 'scripts/fetch-*.ts', 'test/upgrade/previous-release.ts', 'test/upstream/suites.ts') }}
     - shell: bash
       env:
         STEPS: ${{ inputs.steps }}

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { getAsset, isSea } from "node:sea";
 
-/** Written by `recordCommit` in scripts/setup.mjs. */
+/** Written by `recordCommit` in scripts/setup.ts. */
 const fileName = "commit.txt";
 
 /** @returns the commit's hash, followed by `-dirty` if the sources differed from it; or `unknown`. */

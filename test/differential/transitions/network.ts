@@ -10,7 +10,6 @@ interface Request {
 }
 
 export class Network {
-  /** The test runs as one bundle, whose entry point calls {@link serveNetwork} in a worker. */
   readonly #worker = new Worker(new URL(import.meta.url));
   readonly #waiting: ((result: unknown) => void)[] = [];
 
@@ -29,7 +28,8 @@ export class Network {
   }
 }
 
-export function serveNetwork(): void {
+// The worker's entry point.
+if (import.meta.main) {
   const relays = new PeerRelays();
   let previous = Promise.resolve();
   parentPort?.on("message", ({ command, args }: Request) => {

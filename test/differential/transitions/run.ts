@@ -53,8 +53,6 @@ function keepRelaysResponsive(): void {
   // quorate raises its priority to this value where it may. Upstream's members inherit it from here.
   if (process.platform === "linux" && getPriority() === 0)
     for (const thread of readdirSync("/proc/self/task")) trySetPriority(Number(thread), -10);
-  // The first stack trace would parse the source map of the whole bundle.
-  process.setSourceMapsEnabled(false);
 }
 
 /** Returns the number of failed runs. */

@@ -1,8 +1,8 @@
 /**
  * Runs packages of Kubernetes' `test/integration`, unchanged, on quorate, and repeats each failed test on upstream etcd. That
- * shows whether quorate or the setup is the cause; both fail the run. scripts/fetch-kubernetes.mjs builds the packages.
+ * shows whether quorate or the setup is the cause; both fail the run. scripts/fetch-kubernetes.ts builds the packages.
  *
- * Usage: node scripts/run-ts.mjs test/kubernetes/integration/main.ts [--run PATTERN] [PACKAGE...]
+ * Usage: node test/kubernetes/integration/main.ts [--run PATTERN] [PACKAGE...]
  */
 import { mkdirSync, readdirSync } from "node:fs";
 import { join, resolve } from "node:path";

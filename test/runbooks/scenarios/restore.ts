@@ -91,7 +91,7 @@ async function restoreOneAtATime(members: Machine[], flags: string[]): Promise<v
 /** Debian 12 packages this version. */
 async function restoreWithEtcdctl34(members: Machine[]): Promise<void> {
   const etcdctl = externalProgram("etcdctl34");
-  if (etcdctl === undefined) throw new Error("etcdctl 3.4 is not installed: run node scripts/fetch-peers.mjs");
+  if (etcdctl === undefined) throw new Error("etcdctl 3.4 is not installed: run node scripts/fetch-peers.ts");
   await bootstrap(...members);
   await backUp(members[0]);
   await members[0].api.put("after the backup");

@@ -1,10 +1,10 @@
 // npm run build: bundles the programs, `quorate/testing` and `quorate/client` from src/ to dist/.
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { bundledFolders, licenceTexts } from "./bundle-options.mjs";
-import { bundleLibraries } from "./bundle-libraries.mjs";
-import { bundleTools } from "./bundle-tools.mjs";
-import { commitPath, recordCommit, recordedCommit, root, run, sourcesDigest } from "./setup.mjs";
+import { bundledFolders, licenceTexts } from "./bundle-options.ts";
+import { bundleLibraries } from "./bundle-libraries.ts";
+import { bundleTools } from "./bundle-tools.ts";
+import { commitPath, recordCommit, recordedCommit, root, run, sourcesDigest } from "./setup.ts";
 
 const sources = sourcesDigest();
 // The build context of the image has no .git, but may have a build of the same sources.
@@ -19,7 +19,7 @@ They are licensed under the Apache License, Version 2.0, whose text is in this p
 `;
 const licences = [...licenceTexts(metafiles), schemaLicence];
 writeFileSync(join(dist, "THIRD-PARTY-LICENSES.txt"), licences.join(`\n${"-".repeat(80)}\n\n`));
-run(process.execPath, ["scripts/run-ts.mjs", "scripts/sbom/write.ts", ...bundledFolders(metafiles)]);
+run(process.execPath, ["scripts/sbom/write.ts", ...bundledFolders(metafiles)]);
 // If a source changed during the build, the bundles may match no commit.
 const isConsistent = sourcesDigest() === sources;
 writeFileSync(commitPath, `${(isConsistent && earlierCommit) || "unknown"}\n`);

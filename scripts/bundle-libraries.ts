@@ -5,9 +5,9 @@ import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "no
 import { execFileSync } from "node:child_process";
 import { createRequire, isBuiltin } from "node:module";
 import { dirname, join, relative } from "node:path";
-import { build } from "esbuild";
-import { bundleOptions } from "./bundle-options.mjs";
-import { root, run } from "./setup.mjs";
+import { build, type Metafile, type Plugin } from "esbuild";
+import { bundleOptions } from "./bundle-options.ts";
+import { root, run } from "./setup.ts";
 
 /**
  * Test runners replace the global timers with fakes, which would stall a member. This banner captures the real timers
@@ -24,7 +24,7 @@ const { AbortController, AbortSignal, Date, queueMicrotask, TextDecoder, TextEnc
  * Loads built-in modules without `require`, which does not exist once an application has bundled the client into an ES
  * module.
  */
-const builtinsWithoutRequire = {
+const builtinsWithoutRequire: Plugin = {
   name: "builtins-without-require",
   setup(bundler) {
     bundler.onResolve({ filter: /^[^.]/ }, ({ path }) =>
@@ -37,7 +37,7 @@ const builtinsWithoutRequire = {
 };
 
 /** A library is never one of quorate's single executables, and Bun and Deno have no `node:sea` to ask. */
-const withoutSea = {
+const withoutSea: Plugin = {
   name: "without-sea",
   setup(bundler) {
     bundler.onResolve({ filter: /^node:sea$/ }, ({ path }) => ({ path, namespace: "sea" }));
@@ -92,8 +92,7 @@ const { startCluster, startEtcd } = new CachedBundle(bundle).load(require("node:
 /** The source folder of each library's `index.ts`. */
 const entryFolders = { testing: "testing", client: "client/api" };
 
-/** @returns esbuild's metafiles. */
-export async function bundleLibraries() {
+export async function bundleLibraries(): Promise<Metafile[]> {
   const target = join(root, "dist", "library");
   mkdirSync(target, { recursive: true });
   // The declaration files are CommonJS too.
@@ -103,7 +102,7 @@ export async function bundleLibraries() {
   return metafiles;
 }
 
-async function bundleClient(target) {
+async function bundleClient(target: string): Promise<Metafile> {
   const outfile = join(target, "client.cjs");
   const { metafile } = await build({
     ...bundleOptions,
@@ -123,7 +122,7 @@ async function bundleClient(target) {
 }
 
 /** Takes the public errors from client.cjs, so that `instanceof` holds for the errors of `etcd.connect()`'s clients. */
-function sharedErrors(target) {
+function sharedErrors(target: string): Plugin {
   const names = Object.keys(createRequire(import.meta.url)(join(target, "client.cjs"))).join(", ");
   const contents = `export const { ${names} } = require("./client.cjs");`;
   return {
@@ -135,7 +134,7 @@ function sharedErrors(target) {
   };
 }
 
-async function bundleTesting(target) {
+async function bundleTesting(target: string): Promise<Metafile> {
   const bundle = join(target, "library.cjs");
   const { metafile } = await build({
     ...bundleOptions,
@@ -162,7 +161,7 @@ async function bundleTesting(target) {
   return metafile;
 }
 
-function writeTypes(target) {
+function writeTypes(target: string): void {
   const all = join(root, "dist", "types");
   run(process.execPath, [join(root, "node_modules", "typescript", "bin", "tsc"), "-p", "tsconfig.build.json"]);
   for (const [name, folder] of Object.entries(entryFolders)) {
@@ -177,14 +176,14 @@ function writeTypes(target) {
 }
 
 /** Copies a declaration file and all that it imports. */
-function copyTypes(from, to, entry) {
+function copyTypes(from: string, to: string, entry: string): void {
   const pending = [entry];
-  const copied = new Set();
+  const copied = new Set<string>();
   for (let path = pending.pop(); path !== undefined; path = pending.pop()) {
     if (copied.has(path)) continue;
     copied.add(path);
     const text = readFileSync(join(from, path), "utf8")
-      .replaceAll(/(["'])(\.{1,2}\/[^"']+)\.ts\1/g, (_, quote, name) => {
+      .replaceAll(/(["'])(\.{1,2}\/[^"']+)\.ts\1/g, (_, quote: string, name: string) => {
         pending.push(relative(from, join(from, dirname(path), `${name}.d.ts`)));
         return `${quote}${name}.js${quote}`;
       })

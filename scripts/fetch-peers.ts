@@ -3,11 +3,11 @@
 //   3.5: Debian's etcd-server and etcd-client from the newest suite that has 3.5, unpacked but not installed;
 //   3.6, 3.7 and the prerelease 3.8: built from the Go modules with the local Go toolchain;
 //   haproxy, sshd: unpacked from this system's Debian suite, together with any missing libraries.
-// Usage: node scripts/fetch-peers.mjs [--to FOLDER] [3.4] [3.5] [3.6] [3.7] [3.8] [haproxy] [sshd]
+// Usage: node scripts/fetch-peers.ts [--to FOLDER] [3.4] [3.5] [3.6] [3.7] [3.8] [haproxy] [sshd]
 // The default is all but 3.8, linked from node_modules/.cache/peers. --to copies them.
 // Result: etcdctl34; etcd35, etcdctl35 and etcdutl35, likewise for 36 to 38, haproxy and sshd. Exits with 1 if a requested etcd
 // is unavailable. Without haproxy or sshd, the tests that need them are skipped; that is an error only with CI=true.
-import { spawnSync } from "node:child_process";
+import { spawnSync, type SpawnSyncOptions } from "node:child_process";
 import {
   chmodSync,
   copyFileSync,
@@ -22,11 +22,11 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { root } from "./setup.mjs";
+import { root } from "./setup.ts";
 import { cachedTool, link } from "./tool-cache.mjs";
 
 /** Debian packages of the servers that tests use. */
-const SERVERS = {
+const SERVERS: Record<string, { packages: string[]; preload?: string; versionFlag: string }> = {
   haproxy: { packages: ["haproxy"], versionFlag: "-v" },
   // Tests supply its users through NSS_WRAPPER_PASSWD, because the system's users may have no shell.
   sshd: { packages: ["openssh-server", "libnss-wrapper"], preload: "libnss_wrapper.so", versionFlag: "-V" },
@@ -35,28 +35,28 @@ const SERVERS = {
 const DEFAULT = ["3.4", "3.5", "3.6", "3.7", ...Object.keys(SERVERS)];
 const ALL = [...DEFAULT, "3.8"];
 
-const MODULE_VERSIONS = { 3.6: "v3.6.18", 3.7: "v3.7.5", 3.8: "v3.8.0-alpha.0" };
+const MODULE_VERSIONS: Record<string, string> = { 3.6: "v3.6.18", 3.7: "v3.7.5", 3.8: "v3.8.0-alpha.0" };
 
 /** The versions that come from Debian: the suites to search, in order, and the packages. */
-const DEBIAN = {
+const DEBIAN: Record<string, { suites: string[]; packages: string[] }> = {
   3.4: { suites: ["bookworm"], packages: ["etcd-client"] },
   3.5: { suites: ["sid", "forky", "trixie"], packages: ["etcd-server", "etcd-client"] },
 };
 
-function programsOf(kind) {
+function programsOf(kind: string): string[] {
   return kind === "3.4" ? ["etcdctl"] : ["etcd", "etcdctl", "etcdutl"];
 }
 
-function capture(command, args, options = {}) {
-  const result = spawnSync(command, args, { encoding: "utf8", maxBuffer: 64 << 20, ...options });
+function capture(command: string, args: readonly string[], options: SpawnSyncOptions = {}): string {
+  const result = spawnSync(command, args, { ...options, encoding: "utf8", maxBuffer: 64 << 20 });
   if (result.error) throw new Error(`${command} cannot be run: ${result.error.message}`);
   if (result.status !== 0) throw new Error(`${command} ${args.join(" ")} failed: ${result.stderr.trim().slice(-2000)}`);
   return result.stdout;
 }
 
 /** The archive URLs and signing keys of this system's Debian sources, in both of apt's file formats. */
-function debianArchives() {
-  const archives = new Map();
+function debianArchives(): Map<string, string | undefined> {
+  const archives = new Map<string, string | undefined>();
   const folder = "/etc/apt/sources.list.d";
   const files = [
     "/etc/apt/sources.list",
@@ -78,7 +78,7 @@ function debianArchives() {
 }
 
 /** Unpacks a version from the first Debian suite that has it. Uses a private apt state and leaves the system's unchanged. */
-function fetchDebian(kind, target, work) {
+function fetchDebian(kind: string, target: string, work: string): void {
   const archives = debianArchives();
   if (archives.size === 0) throw new Error("this system has no Debian package source");
   const state = join(work, "apt");
@@ -106,7 +106,7 @@ function fetchDebian(kind, target, work) {
           install(join(work, "root/usr/bin", name), join(target, name + kind.replace(".", "")));
         return;
       } catch (error) {
-        reasons.push(`${suite}: ${error.message}`);
+        reasons.push(`${suite}: ${(error as Error).message}`);
         for (const name of readdirSync(work)) if (name.endsWith(".deb")) rmSync(join(work, name));
       }
     }
@@ -115,9 +115,9 @@ function fetchDebian(kind, target, work) {
 }
 
 /** Builds etcd from its Go modules. A temporary module pins the version, and Go verifies the checksums. */
-function buildModules(kind, target, work) {
-  const packages = { etcd: "server", etcdctl: "etcdctl", etcdutl: "etcdutl" };
-  const module = (name) => `go.etcd.io/etcd/${packages[name]}/v3`;
+function buildModules(kind: string, target: string, work: string): void {
+  const packages: Record<string, string> = { etcd: "server", etcdctl: "etcdctl", etcdutl: "etcdutl" };
+  const module = (name: string) => `go.etcd.io/etcd/${packages[name]}/v3`;
   // The programs of 3.8.0-alpha.0 require the libraries of 3.7.0-beta.0, and would report that version.
   const requires = [...Object.values(packages), "api", "client", "client/pkg", "pkg"].map(
     (path) => `\tgo.etcd.io/etcd/${path}/v3 ${MODULE_VERSIONS[kind]}`,
@@ -144,7 +144,7 @@ function buildModules(kind, target, work) {
 }
 
 /** Unpacks a server and its missing dependencies, and writes a wrapper script `name` that starts it with them. */
-function fetchServer(name, target, work) {
+function fetchServer(name: string, target: string, work: string): void {
   const { packages, preload } = SERVERS[name];
   const wanted = capture("apt-get", ["-qq", "--print-uris", "install", "--no-install-recommends", ...packages]);
   const missing = Array.from(wanted.matchAll(/ ([a-z0-9.+-]+)_\S+\.deb /g), ([, found]) => found);
@@ -166,13 +166,13 @@ function fetchServer(name, target, work) {
   chmodSync(join(target, name), 0o755);
 }
 
-function install(from, to) {
+function install(from: string, to: string): void {
   copyFileSync(from, to);
   chmodSync(to, 0o755);
 }
 
 /** @returns the folder of the programs in the tool cache. */
-function cachedPeer(kind) {
+function cachedPeer(kind: string): string {
   const fetch = kind in SERVERS ? fetchServer : kind in DEBIAN ? fetchDebian : buildModules;
   // Debian's programs use the system's libraries.
   const source = MODULE_VERSIONS[kind] ?? [SERVERS[kind] ?? DEBIAN[kind], readFileSync("/etc/os-release", "utf8")];
@@ -186,19 +186,19 @@ function cachedPeer(kind) {
   });
 }
 
-function copy(from, to) {
+function copy(from: string, to: string): void {
   rmSync(to, { recursive: true, force: true });
   cpSync(from, to, { recursive: true, verbatimSymlinks: true });
 }
 
-function argumentsOf(argv) {
+function argumentsOf(argv: readonly string[]) {
   const at = argv.indexOf("--to");
   const target = at >= 0 ? argv[at + 1] : join(root, "node_modules/.cache/peers");
-  const kinds = argv.filter((value, index) => at < 0 || (index !== at && index !== at + 1));
+  const kinds = argv.filter((_, index) => at < 0 || (index !== at && index !== at + 1));
   const wanted = kinds.length > 0 ? kinds : DEFAULT;
   const unknown = wanted.filter((kind) => !ALL.includes(kind));
   if (target === undefined || unknown.length > 0) {
-    console.error("usage: node scripts/fetch-peers.mjs [--to FOLDER] [3.4] [3.5] [3.6] [3.7] [3.8] [haproxy] [sshd]");
+    console.error("usage: node scripts/fetch-peers.ts [--to FOLDER] [3.4] [3.5] [3.6] [3.7] [3.8] [haproxy] [sshd]");
     process.exit(2);
   }
   return { target, wanted, provide: at >= 0 ? copy : link };
@@ -209,7 +209,7 @@ mkdirSync(target, { recursive: true });
 let failed = 0;
 for (const kind of wanted) {
   const server = SERVERS[kind];
-  const isRequired = server === undefined || process.env.CI === "true";
+  const isRequired = server === undefined || process.env["CI"] === "true";
   const suffix = kind.replace(".", "");
   const programs = server ? [kind] : programsOf(kind).map((name) => name + suffix);
   const names = programs.map((name) => join(target, name));
@@ -217,7 +217,7 @@ for (const kind of wanted) {
     const folder = cachedPeer(kind);
     for (const name of readdirSync(folder)) provide(join(folder, name), join(target, name));
   } catch (error) {
-    console.error(`${server ? kind : `etcd ${kind}`} is unavailable: ${error.message}`);
+    console.error(`${server ? kind : `etcd ${kind}`} is unavailable: ${(error as Error).message}`);
     if (isRequired) failed++;
     continue;
   }

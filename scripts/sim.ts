@@ -1,9 +1,9 @@
 // npm run sim -- [OPTIONS]: bundles the simulator into node_modules/.cache and runs it. See sim/cli/options.ts for the
-// options.
+// options. A seed takes a quarter less CPU time in a bundle.
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { buildSync } from "esbuild";
-import { install, root, run } from "./setup.mjs";
+import { install, root, run } from "./setup.ts";
 
 install();
 const target = join(root, "node_modules", ".cache", "sim", String(process.pid));
@@ -15,7 +15,7 @@ buildSync({
   bundle: true,
   platform: "node",
   format: "esm",
-  target: "node20",
+  target: "node26",
   sourcemap: true,
   logLevel: "warning",
   // Bundled CommonJS packages need `require` for the built-in modules.

@@ -1,14 +1,14 @@
 // Builds the programs of `npm run test:kubernetes` from Go modules into the tool cache (tool-cache.mjs): the Kubernetes API
 // server and controller manager, kwok (which simulates nodes and kubelets), Kubernetes' integration tests, and the API
 // server's storage tests, linked with test/kubernetes/embed so that they start quorate members. Up-to-date programs are not rebuilt.
-// Usage: node scripts/fetch-kubernetes.mjs [--to FOLDER]     (default: linked from node_modules/.cache/kubernetes)
+// Usage: node scripts/fetch-kubernetes.ts [--to FOLDER]     (default: linked from node_modules/.cache/kubernetes)
 // Result: the programs, NAME.test for each package of storage tests, kwok-stages.yaml, and test/integration/NAME/, which
 // holds the files of a package of integration tests and its executable, `test`.
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { cpSync, existsSync, mkdirSync, readFileSync, readdirSync, renameSync, writeFileSync } from "node:fs";
 import { basename, join, resolve } from "node:path";
-import { install, root } from "./setup.mjs";
+import { install, root } from "./setup.ts";
 import { cachedTool, link } from "./tool-cache.mjs";
 
 const KUBERNETES = "1.37.3";
@@ -56,8 +56,8 @@ const embedSources = readdirSync(embed, { recursive: true, withFileTypes: true }
   .filter((entry) => entry.isFile())
   .map((entry) => readFileSync(join(entry.parentPath, entry.name), "utf8"));
 
-function go(args, cwd) {
-  const flags = `${process.env.GOFLAGS ?? ""} -mod=mod -buildvcs=false`.trim();
+function go(args: readonly string[], cwd: string): string {
+  const flags = `${process.env["GOFLAGS"] ?? ""} -mod=mod -buildvcs=false`.trim();
   const env = { ...process.env, CGO_ENABLED: "0", GOFLAGS: flags };
   const result = spawnSync("go", args, { cwd, env, encoding: "utf8", stdio: ["ignore", "pipe", "inherit"] });
   if (result.error) throw new Error(`Go is needed to build Kubernetes, and cannot be run: ${result.error.message}`);
@@ -66,15 +66,15 @@ function go(args, cwd) {
 }
 
 /** Downloads a module and returns its source folder. */
-function download(module) {
-  return JSON.parse(go(["mod", "download", "-json", module], root)).Dir;
+function download(module: string): string {
+  return (JSON.parse(go(["mod", "download", "-json", module], root)) as { Dir: string }).Dir;
 }
 
 /**
  * A go.mod with the dependencies that Kubernetes pins. Kubernetes' go.mod points the staging modules at local folders
  * that its published module lacks, so they are replaced with their published versions.
  */
-function moduleText(kubernetes) {
+function moduleText(kubernetes: string): string {
   const upstreamGoMod = readFileSync(join(kubernetes, "go.mod"), "utf8");
   const staging = Array.from(upstreamGoMod.matchAll(/^\t(k8s\.io\/\S+) => /gm), ([, name]) => name);
   const own = upstreamGoMod
@@ -92,7 +92,11 @@ function moduleText(kubernetes) {
 }
 
 /** Builds a program unless it was already built by the same command from the same sources. */
-function make(target, args, { module, sources }) {
+function make(
+  target: string,
+  args: readonly string[],
+  { module, sources }: { module: string; sources: string[] },
+): void {
   const recipe = createHash("sha256")
     .update(JSON.stringify([args, sources]))
     .digest("hex");
@@ -107,7 +111,7 @@ function make(target, args, { module, sources }) {
 }
 
 /** A Go module has no file modes, but the client tests execute one script. */
-function copyPackage(source, target) {
+function copyPackage(source: string, target: string): void {
   for (const entry of readdirSync(source, { withFileTypes: true })) {
     const [from, to] = [source, target].map((folder) => join(folder, entry.name));
     mkdirSync(target, { recursive: true });
@@ -117,7 +121,7 @@ function copyPackage(source, target) {
   }
 }
 
-function buildAll(folder) {
+function buildAll(folder: string): void {
   const module = join(folder, "module");
   mkdirSync(module, { recursive: true });
   const kubernetes = download(`k8s.io/kubernetes@v${KUBERNETES}`);
@@ -160,7 +164,7 @@ function buildAll(folder) {
 
 const [option, folder] = process.argv.slice(2);
 if (option !== undefined && (option !== "--to" || folder === undefined)) {
-  console.error("usage: node scripts/fetch-kubernetes.mjs [--to FOLDER]");
+  console.error("usage: node scripts/fetch-kubernetes.ts [--to FOLDER]");
   process.exit(2);
 }
 // Must run first, because it empties node_modules.
@@ -170,6 +174,6 @@ try {
   if (folder !== undefined) buildAll(resolve(folder));
   else link(cachedTool("kubernetes", recipe, buildAll), join(root, "node_modules", ".cache", "kubernetes"));
 } catch (error) {
-  console.error(`Kubernetes cannot be built here: ${error.message}`);
+  console.error(`Kubernetes cannot be built here: ${(error as Error).message}`);
   process.exit(1);
 }

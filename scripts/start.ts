@@ -3,12 +3,12 @@
 import { createRequire } from "node:module";
 import { createServer } from "node:net";
 import { join } from "node:path";
-import { build, install, root } from "./setup.mjs";
+import { build, install, root } from "./setup.ts";
 
 const clientPort = 2379;
 const peerPort = 2380;
 
-function isFree(port) {
+function isFree(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const server = createServer();
     server.once("error", () => resolve(false));
@@ -17,7 +17,7 @@ function isFree(port) {
 }
 
 /** Flags for the first free pair of ports, if the default ports are in use and the user configured no others. */
-async function portFlags(args) {
+async function portFlags(args: readonly string[]): Promise<string[]> {
   const isChosen =
     args.some((flag) => /^--?(listen-|advertise-|initial-|config-file|help|h$|version)/.test(flag)) ||
     args.includes("gateway") ||

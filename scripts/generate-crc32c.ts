@@ -12,7 +12,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import loadWabt from "wabt";
-import { root } from "./setup.mjs";
+import { root } from "./setup.ts";
 
 const stepBytes = 16;
 const distances = [4, 8, 21, 61, 67, 78, 79];
@@ -20,7 +20,7 @@ const distances = [4, 8, 21, 61, 67, 78, 79];
 const restBytes = Math.max(...distances) * stepBytes;
 
 /** The contribution of byte `index` of a step: its entry in the table for the number of bytes that follow it. */
-function entryFor(index) {
+function entryFor(index: number): string {
   const [word, shift] = [index < 8 ? "$first" : "$second", (index % 8) * 8 - 2];
   const offset =
     shift < 0 ? `(i64.shl (local.get ${word}) (i64.const 2))` : `(i64.shr_u (local.get ${word}) (i64.const ${shift}))`;
@@ -28,7 +28,7 @@ function entryFor(index) {
 }
 
 /** Combines the terms as a balanced tree, so that the processor can evaluate them in parallel. */
-function sum(operation, terms) {
+function sum(operation: string, terms: readonly string[]): string {
   if (terms.length === 1) return terms[0];
   const middle = terms.length >> 1;
   return `(${operation} ${sum(operation, terms.slice(0, middle))} ${sum(operation, terms.slice(middle))})`;
@@ -81,11 +81,11 @@ const features = { simd: true, bulk_memory: true };
 const { buffer } = wabt.parseWat("crc32c.wat", source, features).toBinary({});
 const lines = Buffer.from(buffer)
   .toString("base64")
-  .match(/.{1,120}/g)
+  .match(/.{1,120}/g)!
   .map((line) => `  ${JSON.stringify(line)}`);
 writeFileSync(
   join(root, "src", "base", "crc32c-code.ts"),
-  `/** Written by scripts/generate-crc32c.mjs (\`npm run generate\`). */
+  `/** Written by scripts/generate-crc32c.ts (\`npm run generate\`). */
 /** Bytes that \`fold\` needs before and after its input. The input must be longer than this. */
 export const foldRestBytes = ${restBytes};
 export const crc32cCode: string =

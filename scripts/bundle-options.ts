@@ -2,13 +2,13 @@
 import { readFileSync, readdirSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
-import { transformSync } from "esbuild";
-import { root } from "./setup.mjs";
+import { type BuildOptions, type Metafile, transformSync } from "esbuild";
+import { root } from "./setup.ts";
 
 const require = createRequire(import.meta.url);
 
 /** The password-hashing thread receives bcrypt as source text, so that a bundle needs no additional file. bcrypt.ts relies on its names. */
-function bcryptText() {
+function bcryptText(): string {
   const source = readFileSync(require.resolve("bcryptjs"), "utf8");
   return transformSync(source, { minifyWhitespace: true, legalComments: "none" }).code;
 }
@@ -25,15 +25,15 @@ export const bundleOptions = {
   legalComments: "none",
   metafile: true,
   logLevel: "warning",
-};
+} satisfies BuildOptions;
 
 /** The folder of the package that contains a bundled file, relative to the checkout; undefined for quorate's own files. */
-function packageFolder(input) {
+function packageFolder(input: string): string | undefined {
   return /^(?:.*\/)?node_modules\/(?:@[^/]+\/)?[^/]+/.exec(input)?.[0];
 }
 
 /** Extracts the copyright headers from the sources of a package that has no licence file. */
-function licenceComments(inputs) {
+function licenceComments(inputs: readonly string[]): string[] {
   const comments = inputs.flatMap((input) => {
     const start = /^(?:\s*\/\/.*\n)+|^\s*\/\*[^]*?\*\//.exec(readFileSync(join(root, input), "utf8"))?.[0] ?? "";
     return /copyright/i.test(start) ? [start.replace(/^\s*(?:\/\/|\/?\*+\/?) ?/gm, "").trim()] : [];
@@ -41,28 +41,25 @@ function licenceComments(inputs) {
   return [...new Set(comments)];
 }
 
-function inputsOf(metafiles) {
+function inputsOf(metafiles: readonly Metafile[]): string[] {
   return [...new Set(metafiles.flatMap((metafile) => Object.keys(metafile.inputs)))];
 }
 
-/**
- * The folders of the bundled packages, which are also their keys in package-lock.json.
- * @param metafiles - one esbuild metafile per bundle.
- */
-export function bundledFolders(metafiles) {
+/** The folders of the bundled packages, which are also their keys in package-lock.json. */
+export function bundledFolders(metafiles: readonly Metafile[]): string[] {
   const folders = inputsOf(metafiles).map(packageFolder);
   return [...new Set(folders.filter((folder) => folder !== undefined))].toSorted();
 }
 
 /**
  * The licence of each bundled package, with its name and version.
- * @param metafiles - one esbuild metafile per bundle.
  * @throws {Error} if a package has no licence text, because it cannot be redistributed then.
  */
-export function licenceTexts(metafiles) {
+export function licenceTexts(metafiles: readonly Metafile[]): string[] {
   const inputs = inputsOf(metafiles);
   return bundledFolders(metafiles).map((folder) => {
-    const { name, version, license } = JSON.parse(readFileSync(join(root, folder, "package.json"), "utf8"));
+    const manifest = readFileSync(join(root, folder, "package.json"), "utf8");
+    const { name, version, license } = JSON.parse(manifest) as Record<"name" | "version" | "license", string>;
     const files = readdirSync(join(root, folder)).filter((file) => /^(licen[cs]e|copying|notice)/i.test(file));
     const texts =
       files.length > 0

@@ -1,15 +1,14 @@
 // Runs the examples of a documentation page as a reader would. A block that starts with `// NAME` is written to a file
 // of that name, and the commands of an `sh` block run in the folder with the files written so far.
-//     node scripts/page-examples.mjs PAGE FOLDER      FOLDER is a project with the packages installed
+//     node scripts/page-examples.ts PAGE FOLDER      FOLDER is a project with the packages installed
 import { spawnSync } from "node:child_process";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { fileURLToPath } from "node:url";
 
 const limitMs = 60_000;
 
 /** Every fenced block: its language and its text. */
-function blocksOf(page) {
+function blocksOf(page: string): { language: string; text: string }[] {
   return [...readFileSync(page, "utf8").matchAll(/^```(\w+)\n([^]*?)^```$/gm)].map(([, language, text]) => ({
     language,
     text,
@@ -17,7 +16,7 @@ function blocksOf(page) {
 }
 
 /** Runs one command. `npx` commands use the installed program and never contact the registry. */
-function runLine(line, folder) {
+function runLine(line: string, folder: string): void {
   const [program, ...args] = line.split(" ");
   const [command, rest] =
     program === "npx" ? [join(folder, "node_modules", ".bin", args[0]), args.slice(1)] : [program, args];
@@ -30,7 +29,7 @@ function runLine(line, folder) {
 }
 
 /** @throws {Error} if an example fails or the page has none. */
-export function runPage(page, folder) {
+function runPage(page: string, folder: string): void {
   let count = 0;
   for (const { language, text } of blocksOf(page)) {
     if (language !== "sh") {
@@ -48,4 +47,4 @@ export function runPage(page, folder) {
   if (count === 0) throw new Error(`${page} has no examples`);
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) runPage(process.argv[2], resolve(process.argv[3]));
+runPage(process.argv[2], resolve(process.argv[3]));

@@ -1,7 +1,7 @@
 // npm test, npm run test:NAME [-- VITEST ARGUMENTS]: installs, builds and runs the given comma-separated projects of vitest.config.ts.
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
-import { build, install, root, run } from "./setup.mjs";
+import { build, install, root, run } from "./setup.ts";
 
 const [projects, ...rest] = process.argv.slice(2);
 install();
@@ -13,20 +13,20 @@ if (names.includes("unit") && rest.some((argument) => /^([^-]|--changed|--testNa
   names.push("integration");
 const args = [vitest, "run", ...names.map((name) => `--project=${name}`), ...rest];
 const namespaces = ["--net", "--pid", "--mount-proc", "--kill-child"];
-const installTools = (...tools) => run("bash", [join(root, ".ci", "install-tools"), ...tools]);
+const installTools = (...tools: string[]) => run("bash", [join(root, ".ci", "install-tools"), ...tools]);
 // These suites build a network, so they run in private namespaces, where they cannot download their programs.
 const prepare = {
   bandwidth: () => {
     installTools("system", "apt-lists", "throttling");
-    run(process.execPath, [join(root, "scripts", "fetch-peers.mjs")]);
+    run(process.execPath, [join(root, "scripts", "fetch-peers.ts")]);
   },
   helm: () => installTools("helm", "kubernetes-server", "prometheus", "seaweedfs"),
   guest: () => {
     // The guest's other users must be able to read the files.
     process.umask(0o022);
     installTools("system", "guest", "arm64", "buildah", "coredns", "helm", "kubeadm", "kubernetes-server");
-    run(process.execPath, [join(root, "scripts", "fetch-peers.mjs"), "3.6"]);
-    run(process.execPath, [join(root, "scripts", "run-ts.mjs"), "test/guest/build/main.ts"]);
+    run(process.execPath, [join(root, "scripts", "fetch-peers.ts"), "3.6"]);
+    run(process.execPath, ["test/guest/build/main.ts"]);
   },
 }[projects];
 if (prepare === undefined) {
@@ -36,5 +36,5 @@ if (prepare === undefined) {
   run("unshare", [...namespaces, process.execPath, ...args]);
 } else {
   console.log(`The ${projects} suite is skipped: the user is not root, or may not create namespaces.`);
-  if (process.env.CI === "true") process.exit(1);
+  if (process.env["CI"] === "true") process.exit(1);
 }

@@ -3,9 +3,9 @@
 import { spawnSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { basename, join, sep } from "node:path";
-import { build } from "esbuild";
-import { bundleOptions } from "./bundle-options.mjs";
-import { root } from "./setup.mjs";
+import { build, type Metafile, type Plugin } from "esbuild";
+import { bundleOptions } from "./bundle-options.ts";
+import { root } from "./setup.ts";
 
 const programs = ["etcdctl", "etcdutl", "etcd", "quorate"];
 
@@ -17,7 +17,7 @@ const lazyPattern =
  * Loads those modules when one of their named exports is first read. The proxy is the prototype, because esbuild copies a
  * module's own properties when it imports it.
  */
-const lazyModules = {
+const lazyModules: Plugin = {
   name: "lazy-modules",
   setup(bundler) {
     bundler.onResolve({ filter: lazyPattern }, ({ path, kind, importer }) =>
@@ -34,8 +34,7 @@ const lazyModules = {
   },
 };
 
-/** @returns esbuild's metafile of each program. */
-export async function bundleTools() {
+export async function bundleTools(): Promise<Metafile[]> {
   const target = join(root, "dist", "tools");
   mkdirSync(target, { recursive: true });
   const metafiles = [await bundleConsolePage(target)];
@@ -70,7 +69,7 @@ export async function bundleTools() {
 }
 
 /** The AWS SDK is loaded only for an S3 repository; see src/backup/store/open-store.ts. */
-async function bundleS3(target) {
+async function bundleS3(target: string): Promise<Metafile> {
   const { metafile } = await build({
     ...bundleOptions,
     entryPoints: [join(root, "src", "backup", "store", "s3-store.ts")],
@@ -85,7 +84,7 @@ async function bundleS3(target) {
 }
 
 /** The web console's files, in the form that src/tools/console/server/assets.ts reads. */
-async function bundleConsolePage(target) {
+async function bundleConsolePage(target: string): Promise<Metafile> {
   const { outputFiles, metafile } = await build({
     absWorkingDir: root,
     entryPoints: ["index.html", "icon.svg", "style.css", "main.tsx"].map((name) => `src/tools/console/page/${name}`),

@@ -1,6 +1,0 @@
-// npm run package [-- ARGUMENTS]: installs and builds, then writes release/. See release/package.ts.
-import { build, install, run } from "./setup.mjs";
-
-install();
-build();
-run(process.execPath, ["scripts/run-ts.mjs", "scripts/release/package.ts", ...process.argv.slice(2)]);
