@@ -3,8 +3,7 @@
 "use strict";
 var fs = require("fs");
 var path = require("path");
-
-var oldest = [20, 19];
+var checkNode = require("./check-node.cjs");
 
 function fail(name, text) {
   process.stderr.write(name + ": " + text + "\n");
@@ -12,13 +11,7 @@ function fail(name, text) {
 }
 
 module.exports = function runTool(name) {
-  var version = process.versions.node.split(".").map(Number);
-  if (version[0] < oldest[0] || (version[0] === oldest[0] && version[1] < oldest[1])) {
-    fail(
-      name,
-      "quorate needs Node.js " + oldest.join(".") + " or newer; " + process.execPath + " is " + process.version,
-    );
-  }
+  checkNode(name);
   var root = path.dirname(__dirname);
   var filename = path.join(root, "dist", "tools", name + ".cjs");
   var loader = path.join(root, "dist", "tools", "compile-cache.cjs");

@@ -1,11 +1,12 @@
 #!/bin/sh
 # sh deploy/make-executables.sh NODE FOLDER PROGRAM...
-# Writes FOLDER/PROGRAM: a copy of the NODE binary, version 26 or newer, with the program embedded. Run it in a built checkout or
+# Writes FOLDER/PROGRAM: a copy of the NODE binary, version 26.14 or newer, with the program embedded. Run it in a built checkout or
 # the unpacked archive. See https://nodejs.org/api/single-executable-applications.html
 set -eu
 node=$1 folder=$2
 shift 2
 unset NODE_OPTIONS
+"$node" bin/check-node.cjs
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 mkdir -p "$folder"

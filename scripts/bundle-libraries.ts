@@ -6,6 +6,7 @@ import { execFileSync } from "node:child_process";
 import { createRequire, isBuiltin } from "node:module";
 import { dirname, join, relative } from "node:path";
 import { build, type Metafile, type Plugin } from "esbuild";
+import manifest from "../package.json" with { type: "json" };
 import { bundleOptions } from "./bundle-options.ts";
 import { root, run } from "./setup.ts";
 
@@ -61,12 +62,17 @@ export interface BinaryReader {
 }
 `;
 
+const [oldestMajor, oldestMinor] = manifest.engines.node.replace(">=", "").split(".");
+
 /**
  * Loads the bundle with its compile cache, which saves most of the startup time. Test runners with their own global scope
  * (Jest) must load the library through their own `require`, and Bun and Deno have their own caches.
  */
 const loader = `"use strict";
-const { bun, deno } = process.versions;
+const { bun, deno, node } = process.versions;
+const [major, minor] = node.split(".");
+if (!bun && !deno && (major - ${oldestMajor} || minor - ${oldestMinor}) < 0)
+  throw new Error("quorate/testing needs Node.js ${oldestMajor}.${oldestMinor} or newer; this is " + process.version);
 if (bun || deno || require("node:vm").runInThisContext("globalThis") !== globalThis) module.exports = require("./library.cjs");
 else {
   const { CachedBundle } = require("./compile-cache.cjs");

@@ -24,7 +24,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v7
         with:
-          node-version: "26"
+          node-version: "^26.14"
       - run: npm ci --ignore-scripts
       - run: npm run release -- portable --tag "$GITHUB_REF_NAME"
       - uses: actions/upload-artifact@v7
@@ -88,7 +88,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v7
         with:
-          node-version: "26"
+          node-version: "^26.14"
           registry-url: ${{ vars.NPM_REGISTRY || 'https://registry.npmjs.org' }}
       - uses: actions/download-artifact@v8
         with:

@@ -33,7 +33,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v7
         with:
-          node-version: "26"
+          node-version: "^26.14"
       - run: npm ci --ignore-scripts
       - if: ${{ inputs.artifact }}
         uses: actions/download-artifact@v8

@@ -1,11 +1,11 @@
 /** The Node.js that the single executables embed. */
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { pack, unpack } from "./archive.ts";
 
-/** The fallback, from the npm packages node-linux-ARCH. Its major version is also the oldest that may be embedded. */
+/** The fallback, from the npm packages node-linux-ARCH. */
 const pinnedVersion = "26.15.1";
 const pinnedSha512: Partial<Record<NodeJS.Architecture, string>> = {
   x64: "82fwYN3CqtVzekJVN9X42nvUc15qwR7kfgT0+njmxH/edUbwyqicOE+8pZ0CMxFqb1lZRi6kUjpoN7JQ5fkmLQ==",
@@ -36,9 +36,8 @@ function inspect(prefix: string): Runtime {
   const query = "JSON.stringify([process.versions.node, !!process.release.lts, process.config.variables])";
   const printed = execFileSync(program, ["-p", query], { encoding: "utf8" });
   const [version, isLts, build] = JSON.parse(printed) as [string, boolean, Record<string, unknown>];
-  const oldest = Number.parseInt(pinnedVersion);
-  if (!isLts || Number.parseInt(version) < oldest)
-    throw new Error(`Node.js ${version} is not an LTS release of ${oldest} or newer`);
+  if (!isLts || spawnSync(program, [join(import.meta.dirname, "../../bin/check-node.cjs")]).status !== 0)
+    throw new Error(`Node.js ${version} is not an LTS release that quorate supports`);
   if (Object.entries(build).some(([name, value]) => name.startsWith("node_shared") && value === true)) {
     throw new Error(`${program} depends on shared libraries that other machines may lack`);
   }

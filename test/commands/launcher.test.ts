@@ -29,12 +29,25 @@ test("an unbuilt checkout prints the build command", () => {
   expect(stderr).toMatch(/^etcd: quorate is not built: run `npm ci && npm run build` in .*\n$/);
 });
 
-test("an unsupported Node.js version is reported", () => {
-  const fakeVersion = 'Object.defineProperty(process.versions, "node", { value: "18.20.8" });';
-  const start = `require(${JSON.stringify(join(root, "bin", "run-tool.cjs"))})("etcd")`;
-  const { code, stderr } = runSync(process.execPath, ["-e", fakeVersion + start]);
-  expect(code).toBe(1);
-  expect(stderr).toMatch(/^etcd: quorate needs Node\.js 20\.19 or newer; .* is v\d+\..*\n$/);
+const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as {
+  bin: Record<string, string>;
+  engines: { node: string };
+};
+const [major, minor] = manifest.engines.node.replace(">=", "").split(".").map(Number);
+
+test.each([
+  [`${major - 1}.${minor + 1}.0`, false],
+  [`${major}.${minor - 1}.9`, false],
+  [`${major}.${minor}.0`, true],
+  [`${major + 1}.0.0`, true],
+])("the launchers, npm's scripts and quorate/testing accept Node.js %s: %s", (version, isSupported) => {
+  const preload = join(folder, "version.cjs");
+  writeFileSync(preload, `Object.defineProperty(process.versions, "node", { value: "${version}" });`);
+  for (const args of [["bin/etcd", "--version"], ["bin/check-node.cjs"], ["dist/library/testing.cjs"]]) {
+    const { code, stderr } = runSync(process.execPath, [`--require=${preload}`, ...args], { cwd: root });
+    expect(code, stderr).toBe(isSupported ? 0 : 1);
+    expect(stderr.includes(`needs Node.js ${major}.${minor} or newer; `)).toBe(!isSupported);
+  }
 });
 
 test("a shell launcher passes its arguments unchanged", () => {
@@ -45,7 +58,7 @@ test("a shell launcher passes its arguments unchanged", () => {
   expect(JSON.parse(stdout)).toEqual(args);
 });
 
-const { bin } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as { bin: Record<string, string> };
+const { bin } = manifest;
 
 test.each(Object.values(bin))("%s runs without a shell, as npm's Windows shims require", (path) => {
   expect(readFileSync(join(root, path), "utf8")).toMatch(/^#!\/usr\/bin\/env node\n/);

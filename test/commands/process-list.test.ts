@@ -72,8 +72,7 @@ describe.skipIf(process.platform !== "linux")("the process list", () => {
     expectRedacted(join(root, launcher, name), line),
   );
 
-  // Older versions cannot build them.
-  describe.runIf(Number.parseInt(process.versions.node) >= 26)("of single executables", () => {
+  describe("of single executables", () => {
     const buildMsMax = 300_000;
     beforeAll(async () => {
       const args = ["deploy/make-executables.sh", process.execPath, folder, ...lines.map(([name]) => name)];

@@ -8,7 +8,6 @@ import { createExplainer } from "../../src/cli/quorate/connection/explain.ts";
 import { readNodeFiles } from "../../src/cli/quorate/connection/node-files.ts";
 import { program } from "../../src/cli/quorate/program.ts";
 import type { FlagSpec } from "../../src/cli/shared/flags.ts";
-import { cannotDropRoot } from "../support/allowed-skips.ts";
 import { runInProcess } from "../support/command-line.ts";
 import { freePorts, removeFolder, temporaryFolder } from "../support/process.ts";
 import { TlsMember } from "../support/tls-member.ts";
@@ -204,7 +203,7 @@ test.each([
   expect(exit).toBe(2);
 });
 
-test.skipIf(cannotDropRoot()).each([
+test.each([
   [manifest, () => kubeadm()],
   [`${pki}/etcd/healthcheck-client.key`, () => kubeadm()],
   ["var/lib/rancher/k3s/server", () => rancher("/var/lib/rancher/k3s")],

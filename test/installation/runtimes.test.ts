@@ -1,4 +1,4 @@
-/** Both libraries of the installed package on the oldest and the reference Node.js, Bun and Deno. */
+/** Both libraries of the installed package on conda-forge's Node.js, Bun and Deno. */
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -7,7 +7,6 @@ import { Project } from "./application.ts";
 
 /** `tool` is a name of .ci/install-tools. */
 const runtimes = [
-  { tool: "node-20", program: "node", run: [], runTests: ["--test"], testModule: "node:test" },
   { tool: "node-26", program: "node", run: [], runTests: ["--test"], testModule: "node:test" },
   { tool: "bun", program: "bun", run: [], runTests: ["test", `--timeout=${defaultTimeoutMs}`], testModule: "bun:test" },
   {

@@ -21,11 +21,6 @@ function without(program: string, versionArgument: string, files: readonly strin
   return { reason: `${program} is not installed`, applies: () => fails(program, versionArgument), files };
 }
 
-/** Node.js 20 disables `seteuid` if it is linked with the system's libuv, as conda-forge's build is (CVE-2024-22017). */
-export function cannotDropRoot(): boolean {
-  return process.geteuid?.() === 0 && fails(process.execPath, "--eval", "process.seteuid(0)");
-}
-
 const namespaces = ["--mount", "--net", "--pid", "--fork", "--mount-proc"];
 
 export const allowedSkips: readonly AllowedSkip[] = [
@@ -88,18 +83,6 @@ export const allowedSkips: readonly AllowedSkip[] = [
     applies: () => fails("unshare", "--mount", "sh", "-c", 'mount -t tmpfs tmpfs /proc && "$0" -v', process.execPath),
     files: ["test/process/data-dir-lock.long.test.ts"],
     names: /without \/proc/,
-  },
-  {
-    reason: "the user is root, and this Node.js cannot change its effective user",
-    applies: cannotDropRoot,
-    files: ["test/connection/detection.test.ts"],
-    names: /asks for sudo/,
-  },
-  {
-    reason: "only Node.js 26 and later build single executables",
-    applies: () => Number.parseInt(process.versions.node) < 26,
-    files: ["test/commands/process-list.test.ts"],
-    names: /of single executables/,
   },
   without("openssl", "version", [
     "src/platform/node/network-tls.integration.test.ts",

@@ -52,7 +52,6 @@ export function runSync(
     ...(cwd === undefined ? {} : { cwd }),
   });
   if (result.error !== undefined) throw result.error;
-  // One etcdctl call was killed by an unknown signal, on an overloaded machine with Node.js 20. 4,000 repetitions passed.
   if (result.signal !== null) console.warn(`${command} was killed by ${result.signal}; its output: ${result.stdout}`);
   return { code: result.status, stdout: result.stdout, stderr: result.stderr };
 }

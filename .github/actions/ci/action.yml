@@ -9,7 +9,7 @@ runs:
   steps:
     - uses: actions/setup-node@v7
       with:
-        node-version: "26"
+        node-version: "^26.14"
     - uses: mamba-org/setup-micromamba@v3
       with:
         init-shell: none
