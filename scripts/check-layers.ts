@@ -98,7 +98,6 @@ const hostGlobals = [
   "setInterval",
   "setImmediate",
   "performance",
-  "Temporal",
   "crypto",
   "process",
   "console",
@@ -335,6 +334,7 @@ function restrictions({ core }: { core: boolean }): object {
     "no-restricted-properties": [
       "error",
       { object: "Date", allowProperties: ["parse", "UTC"] },
+      { object: "Temporal", allowProperties: ["Instant", "PlainDateTime"] },
       { object: "Math", property: "random" },
       { object: "AbortSignal", property: "timeout" },
     ],

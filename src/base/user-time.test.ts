@@ -30,9 +30,20 @@ test.each([
   ["2026-12-25 14:05 CET", "is not a time"],
   ["2026-02-30 10:00", "is not a valid date"],
   ["2026-12-25 24:30", "is not a valid date"],
-  ["2026-03-29 02:30", "does not exist in the local time zone"],
+  ["2026-12-31 23:59:60Z", "is not a valid date"],
+  ["2026-12-25 10:00 +01:60", "is not a valid date"],
+  ["2026-03-29 02:30", "does not exist in the local time zone, because the clocks change: add +01:00 or +02:00"],
   ["2026-10-25 02:30", "occurs twice in the local time zone, because the clocks change: add +02:00 or +01:00"],
 ])("%j is rejected", (text, message) => {
   vi.stubEnv("TZ", "Europe/Berlin");
   expect(() => parseUserTime(text, now)).toThrow(message);
+});
+
+test.each([
+  ["JST-9", "2026-07-01T03:00:00Z", "UTC+09:00"],
+  ["GMT+2", "2026-07-01T14:00:00Z", "UTC-02:00"],
+  ["", "2026-07-01T12:00:00Z", "UTC"],
+])("with TZ=%s, which names no zone, noon is %s", (rule, utc, zone) => {
+  vi.stubEnv("TZ", rule);
+  expect(parseUserTime("2026-07-01 12:00", now)).toEqual({ ms: Date.parse(utc), zone });
 });

@@ -8,7 +8,6 @@ export interface UserTime {
   readonly zone: string;
 }
 
-const minuteMs = 60_000;
 const dayMs = 86_400_000;
 const absolute =
   /^(\d{4})-(\d\d)-(\d\d)(?:[T ] *(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d{1,9}))?)?)? *(Z|(?:UTC|GMT)?[+-]\d\d(?::?\d\d)?|UTC|GMT)?$/i;
@@ -29,7 +28,7 @@ export function parseUserTime(text: string, nowMs: number): UserTime {
   const match = absolute.exec(trimmed);
   if (match !== null) return parseAbsolute(trimmed, match);
   const ms = nowMs - (/^now$/i.test(trimmed) ? 0 : parseAge(trimmed));
-  if (!Number.isNaN(new Date(ms).getTime())) return { ms: Math.floor(ms), zone: localZone(ms) };
+  if (!Number.isNaN(new Date(ms).getTime())) return userTime(inZone(ms, localZone(ms)));
   throw new Error(
     `${JSON.stringify(text)} is not a time: write 2026-12-25T14:05:00Z, "2026-12-25 14:05" (local time) or "20m ago"`,
   );
@@ -50,40 +49,37 @@ function parseAge(text: string): number {
 
 function parseAbsolute(text: string, match: RegExpExecArray): UserTime {
   const [, year, month, day, hour = "0", minute = "00", second = "00", fraction = "", zone] = match;
-  const wall = `${year}-${month}-${day}T${hour.padStart(2, "0")}:${minute}:${second}.${fraction.padEnd(3, "0").slice(0, 3)}Z`;
-  const wallMs = Date.parse(wall);
-  const [, sign = "+", hours = "00", minutes = "00"] = /([+-])(\d\d):?(\d\d)?/.exec(zone ?? "") ?? [];
-  if (Number.isNaN(wallMs) || new Date(wallMs).toISOString() !== wall || Number(hours) > 23 || Number(minutes) > 59)
+  const wall = `${year}-${month}-${day}T${hour.padStart(2, "0")}:${minute}:${second}.${fraction.padEnd(3, "0")}`;
+  const offset = zone && (/[+-].*/.exec(zone)?.[0] ?? "UTC");
+  let first: Temporal.ZonedDateTime, last: Temporal.ZonedDateTime;
+  try {
+    // A string's leap second would become 59.
+    const time = Temporal.PlainDateTime.from(wall).with({ second: Number(second) }, { overflow: "reject" });
+    first = time.toZonedDateTime(offset ?? localZone(Date.parse(`${wall}Z`)), { disambiguation: "earlier" });
+    last = time.toZonedDateTime(first.timeZoneId, { disambiguation: "later" });
+  } catch {
     throw new Error(`${JSON.stringify(text)} is not a valid date and time`);
-  if (zone !== undefined) {
-    const offset = Number(`${sign}1`) * (Number(hours) * 60 + Number(minutes));
-    return { ms: wallMs - offset * minuteMs, zone: offsetName(offset) };
   }
-  const offsets = [...new Set([localOffset(wallMs - dayMs), localOffset(wallMs + dayMs)])];
-  const fitting = offsets.filter((offset) => localOffset(wallMs - offset * minuteMs) === offset);
-  if (fitting.length !== 1) {
-    const problem = fitting.length === 0 ? "does not exist" : "occurs twice";
-    const choices = offsets.map((offset) => offsetName(offset).slice(3) || "Z").join(" or ");
-    throw new Error(
-      `${JSON.stringify(text)} ${problem} in the local time zone, because the clocks change: add ${choices}`,
-    );
-  }
-  const ms = wallMs - fitting[0] * minuteMs;
-  return { ms, zone: localZone(ms) };
+  if (first.equals(last)) return userTime(first);
+  const problem = first.toPlainDateTime().equals(last.toPlainDateTime()) ? "occurs twice" : "does not exist";
+  const choices = [first, last].map(({ offset }) => offset.replace("+00:00", "Z")).join(" or ");
+  throw new Error(
+    `${JSON.stringify(text)} ${problem} in the local time zone, because the clocks change: add ${choices}`,
+  );
 }
 
-/** Minutes east of UTC. */
-function localOffset(ms: number): number {
-  return 0 - new Date(ms).getTimezoneOffset();
-}
-
+/** The zone that `Date` uses. With a POSIX rule in TZ, such as `GMT+2`, that is a fixed offset whose name is missing or wrong. */
 function localZone(ms: number): string {
-  const { timeZone = "UTC" } = new Intl.DateTimeFormat().resolvedOptions() as { timeZone?: string };
-  const offset = offsetName(localOffset(ms));
-  return timeZone === "UTC" ? offset : `${timeZone}, ${offset}`;
+  const offset = new Date(ms).toString().replace(/.*?GMT([+-]\d\d)(\d\d).*/, "$1:$2");
+  const { timeZone = "Etc/Unknown" } = new Intl.DateTimeFormat().resolvedOptions() as { timeZone?: string };
+  return timeZone !== "Etc/Unknown" && inZone(ms, timeZone).offset === offset ? timeZone : offset;
 }
 
-function offsetName(minutes: number): string {
-  if (minutes === 0) return "UTC";
-  return `UTC${minutes < 0 ? "-" : "+"}${new Date(Math.abs(minutes) * minuteMs).toISOString().slice(11, 16)}`;
+function inZone(ms: number, zone: string): Temporal.ZonedDateTime {
+  return Temporal.Instant.fromEpochMilliseconds(Math.floor(ms)).toZonedDateTimeISO(zone);
+}
+
+function userTime({ epochMilliseconds: ms, offset, timeZoneId }: Temporal.ZonedDateTime): UserTime {
+  const offsetName = `UTC${offset}`.replace("+00:00", "");
+  return { ms, zone: /^(UTC$|[+-])/.test(timeZoneId) ? offsetName : `${timeZoneId}, ${offsetName}` };
 }
