@@ -7,7 +7,8 @@ var oldest = [26, 14];
 function checkNode(name) {
   var version = process.versions.node.split(".").map(Number);
   if (version[0] > oldest[0] || (version[0] === oldest[0] && version[1] >= oldest[1])) return;
-  var problem = "quorate needs Node.js " + oldest.join(".") + " or newer; " + process.execPath + " is " + process.version;
+  var problem =
+    "quorate needs Node.js " + oldest.join(".") + " or newer; " + process.execPath + " is " + process.version;
   process.stderr.write(name + ": " + problem + "\n");
   process.exit(1);
 }

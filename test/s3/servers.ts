@@ -192,7 +192,6 @@ export const serverNames: readonly (keyof typeof launchers)[] = isSample
   : ["SeaweedFS", "Garage", "Ceph"];
 
 export function sdkClient(endpoint: string, user = accessKeyId): S3Client {
-  process.env["AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED"] = "true";
   return new S3Client({ endpoint, region, forcePathStyle: true, credentials: { accessKeyId: user, secretAccessKey } });
 }
 

@@ -32,8 +32,6 @@ export async function openStore(
 ): Promise<ObjectStore> {
   if (location.kind === "directory") return new DirectoryStore(host, location.path, isCommand);
   if (location.caFile !== "") await loadCa(location.caFile);
-  // The SDK is pinned to a release that supports Node.js 20; its warning would break the JSON log.
-  process.env["AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED"] = "true";
   loaded ??= typeof hasS3Bundle === "undefined" ? await import("./s3-store.ts") : loadBundle();
   const { createAgents } = await import("./proxy-agents.ts");
   const url = formatLocation(location);

@@ -1,4 +1,4 @@
-/** HTTP agents that follow HTTPS_PROXY, HTTP_PROXY and NO_PROXY. Node.js 20 has none. */
+/** HTTP agents that follow HTTPS_PROXY, HTTP_PROXY and NO_PROXY. Node's own ignore SOCKS proxies, and CIDR ranges in NO_PROXY. */
 import * as http from "node:http";
 import * as https from "node:https";
 import * as net from "node:net";
@@ -55,7 +55,7 @@ function createHttpsAgent(trust: Trust): https.Agent {
   methods.createConnection = (options, done) => {
     const target = targetOf(options);
     const proxy = proxyFor("https", target, process.env);
-    if (proxy === undefined) return keepErrorListener(connect(options, done));
+    if (proxy === undefined) return connect(options, done);
     const route = firstRoute({
       preferred: () => dialProxy(proxy, trust, target),
       fallback: () => dial(net.connect(target), "connect", directTimeoutMs),
@@ -91,22 +91,13 @@ function createHttpAgent(trust: Trust): http.Agent {
   methods.createConnection = (options, done) => {
     const target = targetOf(options);
     const proxy = proxyFor("http", target, process.env);
-    if (proxy === undefined) return keepErrorListener(connect(options, done));
+    if (proxy === undefined) return connect(options, done);
     return deliver(
       dialProxy(proxy, trust, isSocks(proxy) ? target : undefined).then((socket) => socket.ref()),
       done!,
     );
   };
   return agent;
-}
-
-/**
- * Before version 26, Node.js removes its `error` listener from a socket whose response has ended, just before a failed write
- * of the request's body emits that event. The request has its result by then, and the agent drops the closed socket.
- * {@link dial} leaves a listener too.
- */
-function keepErrorListener(socket: Duplex | undefined): Duplex | undefined {
-  return socket?.on("error", () => undefined);
 }
 
 function targetOf({ host, port }: http.ClientRequestArgs): TcpAddress {

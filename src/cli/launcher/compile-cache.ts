@@ -1,5 +1,5 @@
 /**
- * Loads a bundle with V8's code cache, which it writes on first use. Node.js's own compile cache is missing from version 20,
+ * Loads a bundle with V8's code cache, which it writes on first use. Node.js's own compile cache
  * trusts any folder, and keeps what the first run compiled, however little. A cache file is:
  *
  *     32 bytes   SHA-256 of the bundle and of the rest of this file. V8 checks only the source's length, and crashes on damage.

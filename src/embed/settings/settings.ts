@@ -85,7 +85,7 @@ export function resolveSettings(parsed: ParsedArguments, sources: SettingsSource
   const values = withGiven(given);
   validate({ values, given, fromFile: file !== undefined });
   const gates = resolveGates(values["feature-gates"], given, sources.environment[defaultGatesVariable]);
-  const unsupportedReason = unsupportedFlagError(values, process.versions.node);
+  const unsupportedReason = unsupportedFlagError(values);
   if (unsupportedReason !== undefined) throw new Error(unsupportedReason);
   const restoreSource = restoreSourceOf(values);
   const backup = backupSettings(values);

@@ -136,7 +136,7 @@ test("a write that fails in the fsync thread reports the system's error", async 
 
 test.each([
   ["frsize", { bsize: 2560, frsize: 10 }],
-  ["bsize if Node.js lacks frsize", { bsize: 10, frsize: undefined }],
+  ["bsize if the runtime lacks frsize", { bsize: 10, frsize: undefined }],
   ["bsize if frsize is zero", { bsize: 10, frsize: 0 }],
 ])("free space excludes the blocks reserved for root, and is in units of %s", async (_, sizes) => {
   const real = await promises.statfs(directory);

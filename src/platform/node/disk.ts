@@ -111,9 +111,8 @@ export class NodeDisk implements Disk {
 
   async volume(path: string): Promise<VolumeSpace | undefined> {
     // Not `bfree`: root in a container lacks the capability to use the reserved blocks.
-    const stats: fs.StatsFs & { frsize?: number } = await inPool(path, () => fs.promises.statfs(path));
-    const { bsize, frsize, blocks, bavail } = stats;
-    // The counts are in units of `frsize`, which older Node.js lacks. `bsize` is the transfer size: 256 blocks on virtiofs.
+    const { bsize, frsize, blocks, bavail } = await inPool(path, () => fs.promises.statfs(path));
+    // The counts are in units of `frsize`, which Bun and Deno may lack. `bsize` is the transfer size: 256 blocks on virtiofs.
     const blockBytes = frsize || bsize;
     // Some network file systems report only zeros.
     return blocks > 0 ? { freeBytes: bavail * blockBytes, totalBytes: blocks * blockBytes } : undefined;

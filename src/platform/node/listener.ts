@@ -32,9 +32,7 @@ function listenAt(server: Server, target: ListenOptions, reusesPort: boolean): P
   return new Promise((resolve, reject) => {
     const fail = (error: Error): void => reject(networkError(error));
     server.once("error", fail);
-    // Supported since Node.js 22.12, but missing from its type declarations.
-    const sharing = reusesPort ? { reusePort: true } : {};
-    server.listen({ ...target, ...sharing, backlog: BACKLOG }, () => {
+    server.listen({ ...target, reusePort: reusesPort, backlog: BACKLOG }, () => {
       server.off("error", fail);
       resolve();
     });

@@ -18,7 +18,7 @@ import { slicerOf } from "../slicer.ts";
 import { checkAllowed, checkClientAddress, checkRevoked } from "./certificate-checks.ts";
 import { NodeClock } from "./clock.ts";
 import { chainLengthMax, issuersOf } from "./issuers.ts";
-import { chainReader } from "./presented-chain.ts";
+import { presentedChain } from "./presented-chain.ts";
 import type { NodeResolver } from "./resolver.ts";
 import { TlsBuffers } from "./tls-buffers.ts";
 import { type LoadedTls, RevocationList, TlsContextSource } from "./tls-files.ts";
@@ -130,7 +130,7 @@ export class TlsAcceptor {
     let presented: readonly Uint8Array[] = [];
     let certificates: readonly Certificate[], path: readonly Certificate[];
     try {
-      if (this.#tls.requiresClientCertificate) presented = chainReader.read(socket, this.#tls.log);
+      if (this.#tls.requiresClientCertificate) presented = presentedChain(socket);
       ({ certificates, path } = await this.#verifyClient(handshake, presented));
       const [certificate] = certificates;
       checkAllowed(certificate, this.#tls);

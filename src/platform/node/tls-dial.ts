@@ -10,7 +10,7 @@ import { slicerOf } from "../slicer.ts";
 import { checkAllowed } from "./certificate-checks.ts";
 import { NodeClock } from "./clock.ts";
 import { networkError, timedOut } from "./network-errors.ts";
-import { chainReader } from "./presented-chain.ts";
+import { presentedChain } from "./presented-chain.ts";
 import { type LoadedTls, TlsContextSource } from "./tls-files.ts";
 import { alertText } from "./tls-errors.ts";
 import { parseUnverified, type Trust } from "./trust.ts";
@@ -113,7 +113,7 @@ function handshake(
 
 /** Verifies and returns the server's certificate. @throws {Error} if it is rejected. */
 async function verifyServer(socket: TLSSocket, tls: ClientTls, trust: Trust): Promise<Certificate> {
-  const presented = chainReader.read(socket, tls.log);
+  const presented = presentedChain(socket);
   if (presented.length === 0) throw new Error("tls: server presented no certificate");
   const role = { name: "server", host: tls.serverName } as const;
   const steps = tls.verifiesServer ? trust.verify(presented, role, clock.now()) : parseUnverified(presented, role);

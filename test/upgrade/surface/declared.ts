@@ -20,7 +20,7 @@ import { root } from "../../support/process.ts";
 import { Facts } from "./facts.ts";
 
 /** The programs set these for their own processes and libraries. */
-const internalVariables = /^(QUORATE_(EXIT_WITH_PARENT|HANGUP|NOTIFY_SOCKET)|AWS_SDK_JS_\w+|(LD_LIBRARY_)?PATH)$/;
+const internalVariables = /^(QUORATE_(EXIT_WITH_PARENT|HANGUP|NOTIFY_SOCKET)|(LD_LIBRARY_)?PATH)$/;
 
 const read = (path: string): string => readFileSync(join(root, path), "utf8");
 const captures = (text: string, pattern: RegExp): string[] => Array.from(text.matchAll(pattern), (match) => match[1]);
