@@ -25,7 +25,7 @@ import type { UploadFailures } from "./upload-failures.ts";
 
 /** For this long after a member enters a timeline, another member may still be starting one. */
 export const newTimelineMs = 30_000;
-/** How often the uploader lists the segments to find another uploader that runs an earlier release. */
+/** How often the uploader lists the segments to find an uploader that its peers do not report, such as a backup follower. */
 const rivalCheckMs = { usual: 120_000, afterTakeover: 5_000 };
 /** A standby takes over if a timeline has had no base for this long, plus the time for a base's passes over the database. */
 const baseless = { msMin: 600_000, passes: 6 };

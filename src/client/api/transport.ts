@@ -165,7 +165,6 @@ export class Transport implements RequestContext {
     });
     this.#isDrained = true;
     for (const request of this.#requests) request.abort(closedError());
-    this.watchStreams.stop();
     this.members.close();
   }
 }

@@ -26,7 +26,6 @@ import type { Transport } from "./transport.ts";
 import type { Watch, WatchEvent } from "./types.ts";
 import { WatchCursor } from "./watch-cursor.ts";
 import { readHeader, WatchHistory } from "./watch-history.ts";
-import { send } from "./watch-streams.ts";
 
 const tickMsMin = 3000;
 /** The interval grows with the number of watches, which bounds the load of an idle client. */
@@ -297,7 +296,7 @@ export class Watcher<T> implements Watch<T> {
     this.#open = undefined;
     open.ticker.cancel();
     open.stopListening();
-    this.#transport.watchStreams.cancel(open.stream);
+    open.stream.cancel();
   }
 
   #end(failure: { readonly error: unknown } | undefined): void {
@@ -311,4 +310,9 @@ export class Watcher<T> implements Watch<T> {
     this.#interruptWait?.();
     for (const remove of this.#removeListeners) remove();
   }
+}
+
+function send(stream: ClientStream, message: Uint8Array): void {
+  // Reading from the stream reports the same failure.
+  stream.send(message).catch(() => undefined);
 }

@@ -14,7 +14,7 @@ export type SettingsReport = Pick<DescribeResponse, "compared" | "mistakes">;
 type Values = Partial<Record<FlagName | "quorate-space-compact=true", string | undefined>>;
 
 const mistakesMax = 100;
-/** `Status` has the quota, and `Statistics` the limits file, of earlier releases too. */
+/** `Status` has the quota, and `Statistics` the limits file. */
 const plainFlags = [
   "heartbeat-interval",
   "election-timeout",

@@ -53,9 +53,7 @@ const partialHeaders = [
 
 test.each([
   ["that upstream may have cut has the revision of its last event", 1000, 2, 0, 1001n],
-  ["that 0.6.0 may have cut for its events has the revision of the last", 21, 100, 0, 22n],
-  ["that 0.6.0 may have cut for its size has the revision of its last event", 21, 1, 100_000, 22n],
-  ["that is complete keeps the member's revision", 999, 2, 900, 5000n],
+  ["that is complete keeps the member's revision", 999, 3, 900, 5000n],
 ])("a response %s", (_, revisions, eventsEach, valueBytes, expected) => {
   const { broadcast } = broadcastFrom(2n);
   const [early, late] = [receiverAt(2n), receiverAt(BigInt(2 + revisions))];

@@ -14,11 +14,8 @@ import type { KeyRange } from "./key-range.ts";
 import { callerKey, type Caller } from "./upstream.ts";
 import type { MemberWatch, WatchUpstream } from "./watch-upstream.ts";
 
-/**
- * Upstream etcd ends a replayed response after this many revisions, but gives it the current revision. quorate 0.6.0 and earlier also
- * do so after this many events, or bytes of keys and values.
- */
-const replayMax = { revisions: 1000, events: 2048, bytes: 2_000_000 };
+/** Upstream etcd ends a replayed response after this many revisions, but gives it the current revision. */
+const replayRevisionsMax = 1000;
 
 /** A client watch, as seen by a broadcast. */
 export interface Receiver {
@@ -198,11 +195,8 @@ export class Broadcast implements MemberWatch {
 }
 
 function mayBePartial({ events }: WatchResponse): boolean {
-  const sizeOf = (kv: Event["kv"]): number => (kv === undefined ? 0 : kv.key.length + kv.value.length);
-  const bytes = events.reduce((sum, { kv, prevKv }) => sum + sizeOf(kv) + sizeOf(prevKv), 0);
-  if (bytes > replayMax.bytes || events.length > replayMax.events) return true;
-  if (events.length < replayMax.revisions) return false;
-  return new Set(events.map(({ kv }) => kv?.modRevision)).size >= replayMax.revisions;
+  if (events.length < replayRevisionsMax) return false;
+  return new Set(events.map(({ kv }) => kv?.modRevision)).size >= replayRevisionsMax;
 }
 
 function eventsFor({ wantsPrevious, dropsPuts, dropsDeletes }: Receiver, events: readonly Event[]): Uint8Array {

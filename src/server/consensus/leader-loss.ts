@@ -49,7 +49,7 @@ interface Suspect {
 
 export class LeaderLoss {
   readonly #parts: LeaderLossParts;
-  /** By peer, from the latest stream that it opened. etcd and quorate 0.4.0 announce none. */
+  /** By peer, from the latest stream that it opened. Upstream etcd announces none. */
   readonly #leaseDurationsMs = new Map<bigint, number | undefined>();
   /** By peer: the monotonic time at which a stream last ended. */
   readonly #endedMs = new Map<bigint, number>();

@@ -29,7 +29,7 @@ export interface ShortageFacts {
 }
 
 /** Disarms only NOSPACE, if every file is below its quota. `etcdctl alarm disarm` would disarm CORRUPT too. */
-export const defragAndDisarm = "quorate defrag --cluster --auto-disalarm --disalarm-threshold=1";
+const defragAndDisarm = "quorate defrag --cluster --auto-disalarm --disalarm-threshold=1";
 
 /** etcdctl gives up after 5 s by default, and rejects `--command-timeout` in a shell that has set the variable. */
 export function withLongTimeout(command: string): string {

@@ -21,7 +21,7 @@ export function isResource(prefix: Uint8Array): boolean {
 }
 
 /** Whether the prefix only contains resources, and so explains nothing. */
-export function isContainer(prefix: Uint8Array): boolean {
+function isContainer(prefix: Uint8Array): boolean {
   return containerPattern.test(asBuffer(prefix).toString("latin1"));
 }
 

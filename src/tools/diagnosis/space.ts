@@ -5,18 +5,10 @@
 import { ClientError } from "../../client/client-error.ts";
 import type { Client } from "../../client/tools/client.ts";
 import { type Method, methods } from "../../client/methods.ts";
-import { isContainer } from "../../server/usage/main-prefix.ts";
 import { type UsageSummary, summarizeUsage } from "../../server/usage/summary.ts";
-import { defragAndDisarm } from "../../server/space/shortage.ts";
 import { Code } from "../../wire/errors.ts";
 import type { StatusResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
-import {
-  type PrefixUsage,
-  type Rows,
-  type Shortage,
-  UsageRequest,
-  UsageResponse,
-} from "../../wire/gen/quoratepb/space.ts";
+import { type PrefixUsage, type Rows, UsageRequest, UsageResponse } from "../../wire/gen/quoratepb/space.ts";
 import { countKeys, type KeyCounts } from "./count-keys.ts";
 import { listsProxies } from "./proxy.ts";
 
@@ -66,10 +58,9 @@ export async function readMemberSpace(
   const common = { endpoint, status, quotaBytes };
   try {
     const usage = await client.call(usageMethod, { limit }, { timeoutMs, mayBeMissing: true });
-    const shortage = usage.shortage && { ...usage.shortage, command: safeCommand(usage.shortage) };
     return {
       ...common,
-      usage: { ...usage, shortage },
+      usage,
       counts: undefined,
       summary: summarize(usage, Number(status.dbSizeInUse), remainingBytes(status, quotaBytes, usage)),
     };
@@ -81,17 +72,6 @@ export async function readMemberSpace(
   }
 }
 
-/**
- * Members of earlier releases suggest a defragmentation on a full volume, disarming every alarm, and a compaction before
- * a defragmentation that may be refused.
- */
-function safeCommand({ cause, command }: Shortage): string {
-  if (cause === "volume") return "";
-  return command
-    .replace("etcdctl defrag --cluster && etcdctl alarm disarm", defragAndDisarm)
-    .replace(/^etcdctl compaction --physical \d+ && \w+ (defrag .*)/, "quorate $1 --compaction");
-}
-
 /** The space left for ordinary writes and on the volume, whichever is less. Free pages are reused before the file grows. */
 function remainingBytes({ dbSize, dbSizeInUse }: StatusResponse, quotaBytes = Infinity, usage: UsageResponse): number {
   const free = Number(dbSize - dbSizeInUse);
@@ -100,12 +80,10 @@ function remainingBytes({ dbSize, dbSizeInUse }: StatusResponse, quotaBytes = In
 }
 
 export function summarize(
-  { total, bytesPerMinute, prefixes, mainPrefix }: UsageResponse,
+  { total, bytesPerMinute, mainPrefix: largest }: UsageResponse,
   usedBytes: number,
   remaining: number,
 ): UsageSummary {
-  // Older members do not report the main prefix.
-  const largest = mainPrefix ?? prefixes.find(({ prefix }) => !isContainer(prefix));
   return summarizeUsage({
     bytes: bytesOfRows(total),
     bytesPerMinute: numberOf(bytesPerMinute),

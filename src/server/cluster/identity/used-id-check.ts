@@ -53,7 +53,7 @@ export class UsedIdCheck {
     this.#logLimiter = new RateLimitedLogger(platform.clock);
     this.#isDeliberate = bootstrapped.savedSnapshot.term === BOOTSTRAP_TERM || bootstrapped.saveForced !== undefined;
     this.#wasRefused = this.#files.has(markers.usedId);
-    // Upstream and earlier releases, which create no directory ID, publish a member as soon as it knows the leader.
+    // A directory without an ID may come from upstream etcd, which publishes a member as soon as it knows the leader.
     const mayHavePublished = !identity.hasId && bootstrapped.hardState.term > BOOTSTRAP_TERM;
     this.#startedNew = !log.hasLeaderEntry && !mayHavePublished;
     if (this.#startedNew) identity.renew();

@@ -154,7 +154,7 @@ export function evidenceOf(
   };
 }
 
-/** Whether a hash is missing until large upstream members compact. A witness of release 0.6.0 declines while it waits for that itself. */
+/** Whether a hash is missing until large upstream members compact. */
 export function awaitsCompactions({ reachable }: Witnesses, found: Comparison): boolean {
   const missing = found.absent("omitted", "unverified");
   return reachable.some(({ id, databaseBytes }) => missing.includes(id) && databaseBytes > SMALL_DATABASE_BYTES_MAX);

@@ -61,7 +61,7 @@ function pressureOn(member: ObservedMember, seconds: number): Pressure {
   const waiters = Math.max(waiting, ...points.map(({ memoryWaiters = 0 }) => memoryWaiters));
   const evictions = points.reduce((sum, point) => sum + (point.evictions ?? 0), 0);
   const period = duration(1000 * points.reduce((sum, point) => sum + point.seconds, 0));
-  // The points of release 0.5.0, and points sampled from `/metrics`, have neither figure.
+  // Points sampled from `/metrics` have neither figure.
   const total = (metrics?.samples("quorate_client_evictions_total") ?? []).reduce((sum, { value }) => sum + value, 0);
   const past =
     points.at(-1)?.evictions === undefined

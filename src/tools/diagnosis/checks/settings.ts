@@ -26,10 +26,10 @@ export function checkDifferentSettings(observation: Observation): Draft[] {
       const value = member.settings.get(flag);
       if (value !== undefined) groups.set(value, [...(groups.get(value) ?? []), member]);
     }
-    if (!differ([...groups.keys()])) return [];
+    if (groups.size < 2) return [];
     const ofVoters = [...groups].filter(([, group]) => group.some(({ isLearner }) => !isLearner));
     // A learner changes only itself, and one member may take the scheduled backups for all.
-    const isHarmful = differ(ofVoters.map(([value]) => value)) && flag !== "quorate-backup-schedule";
+    const isHarmful = ofVoters.length > 1 && flag !== "quorate-backup-schedule";
     const consequence = consequences.find(([pattern]) => pattern.test(flag))?.[1];
     return [
       {
@@ -68,35 +68,21 @@ export function checkMistakenSettings({ members }: Observation): Draft[] {
 }
 
 export function settingsLimitations({ members }: Observation): string[] {
-  const names = (wanted: (member: ObservedMember) => boolean): string =>
-    listNames(members.filter((member) => member.isProxy !== true && wanted(member)).map(({ name }) => name));
-  const earlier = members.length > 1 ? names(({ host }) => host?.compared.length === 0) : "";
   const isAudited = members.some((member) => knownSettings(member).get("quorate-audit-log") === "set");
-  const upstream = isAudited ? names(({ access }) => access === "unsupported") : "";
+  const upstream = members.filter(({ isProxy, access }) => isProxy !== true && access === "unsupported");
+  if (!isAudited || upstream.length === 0) return [];
   return [
-    ...(earlier === "" ? [] : [`Most settings of ${earlier} were not compared: this needs a later release.`]),
-    ...(upstream === "" ? [] : [`Requests to ${upstream} (upstream etcd or an older quorate) are not audited.`]),
+    `Requests to ${listNames(upstream.map(({ name }) => name))} (upstream etcd or an older quorate) are not audited.`,
   ];
 }
 
-/** `set` stands for any value. */
-function differ(values: readonly string[]): boolean {
-  return values.filter((value) => value !== "set" || values.includes("not set")).length > 1;
-}
-
 /** Printable values by flag. A value that the member does not report is unknown, not the default. */
-function knownSettings({ status, metrics, health, host }: ObservedMember): Map<string, string> {
+function knownSettings({ status, metrics, host }: ObservedMember): Map<string, string> {
   const settings = new Map<string, string>();
   // Before 3.6 only the metrics have the quota.
   const quota = Number(status?.dbSizeQuota ?? 0n) || (metrics?.value("etcd_server_quota_backend_bytes") ?? 0);
   if (quota !== 0)
     settings.set("quota-backend-bytes", quota < 0 || quota >= Number.MAX_SAFE_INTEGER ? "unlimited" : String(quota));
-  if (health !== undefined && metrics?.value("quorate_build_info") !== undefined) {
-    // An earlier release shows only whether these are enabled.
-    const presence = (metric: string): string => (metrics.value(metric) === undefined ? "not set" : "set");
-    settings.set("quorate-audit-log", presence("quorate_audit_failing"));
-    settings.set("quorate-backup-url", presence("quorate_backup_uploader"));
-  }
   for (const { name, value } of host?.compared ?? []) settings.set(printableText(name), printableText(value));
   return settings;
 }

@@ -25,19 +25,14 @@ const sampledBytesPerSecondMax = 10_000_000;
 const listedRowsMax = 3;
 
 export function checkLatency(observation: Observation): Draft[] {
-  const { load, members, at, earlier } = observation;
+  const { load, members, earlier } = observation;
   const period = duration(load.seconds * 1000);
   const rows = load.methods.filter(isData);
   const slowMethods = rows.filter(
     ({ method = "", requests, timeMs }) =>
       requests >= requestsMin && timeMs / requests >= (/list|Stream/.test(method) ? slowRequestMs : meanMaxMs),
   );
-  // The time that a client takes to read is its own.
-  const slow = load.slowRequests.filter(
-    (one) => isData(one) && one.at > at - load.seconds * 1000 && one.totalMs - one.phases.sendMs >= slowRequestMs,
-  );
-  // The list is truncated, but members of earlier releases report nothing else.
-  const slowCount = Math.max(slow.length, load.overdueRequests ?? 0);
+  const slowCount = load.overdueRequests ?? 0;
   const isFrequent = slowCount >= Math.max(slowRequestsMin, slowShareMax * sum(rows, "requests"));
   const sampled = members.filter(({ health }) => health === undefined);
   const probed = sampled.filter(({ name, probeMs = 0 }) => probeMs >= slowProbeMs && earlier?.withSlowProbe.has(name));
