@@ -48,20 +48,6 @@ const withoutSea: Plugin = {
   },
 };
 
-/**
- * The generated codecs refer to types of this library, which users of the package do not have. `wireTypes` replaces
- * them.
- */
-const wireLibrary = "@bufbuild/protobuf/wire";
-const wireTypes = `export interface BinaryWriter {
-    finish(): Uint8Array;
-}
-export interface BinaryReader {
-    readonly pos: number;
-    readonly len: number;
-}
-`;
-
 const [oldestMajor, oldestMinor] = manifest.engines.node.replace(">=", "").split(".");
 
 /**
@@ -178,7 +164,6 @@ function writeTypes(target: string): void {
     for (const extension of ["d.ts", "d.mts"]) writeFileSync(join(target, `${name}.${extension}`), entry);
   }
   rmSync(all, { recursive: true });
-  writeFileSync(join(target, "types", "wire-library.d.ts"), wireTypes);
 }
 
 /** Copies a declaration file and all that it imports. */
@@ -193,7 +178,6 @@ function copyTypes(from: string, to: string, entry: string): void {
         pending.push(relative(from, join(from, dirname(path), `${name}.d.ts`)));
         return `${quote}${name}.js${quote}`;
       })
-      .replaceAll(wireLibrary, join(relative(dirname(path), "."), "wire-library.js").replaceAll("\\", "/"))
       // Users need neither, and both require a newer TypeScript target than the oldest supported one.
       .replaceAll(/^\s*#private;\n/gm, "")
       .replaceAll(/\bErrorOptions\b/g, "{ cause?: unknown }");

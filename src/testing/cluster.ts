@@ -19,12 +19,12 @@ import { parseArguments } from "../embed/settings/parse.ts";
 import { resolveSettings, type Settings } from "../embed/settings/settings.ts";
 import type { LogLevel, Logger } from "../platform/logger.ts";
 import { createStderrLogger, ProcessHold } from "../platform/node/index.ts";
+import type { Platform } from "../platform/platform.ts";
 import { VirtualDrive, VirtualInternet } from "../platform/virtual/index.ts";
 import { manualHosts, realHosts, type Host, type Hosts } from "./hosts.ts";
 import { MemberProcess, startMsMax } from "./member-process.ts";
 import { PublicClients, type TestConnectOptions } from "./public-clients.ts";
 import { waitForCrashPropagation } from "./stoppable-clock.ts";
-import { TestClient } from "./test-client.ts";
 
 const membersMax = 9;
 /** Timeout of {@link TestCluster.waitForLeader}, on the cluster's clock. */
@@ -43,7 +43,7 @@ export interface ClusterOptions {
   /**
    * - `"real"` (default): real time and TCP ports, so any etcd client can connect.
    * - `"manual"`: deterministic virtual time, driven by {@link TestCluster.advance} and {@link TestCluster.run}.
-   *   Only clients from {@link TestCluster.connect} and {@link ClusterMember.connect} can connect.
+   *   Only the clients of the cluster and its members can connect.
    */
   readonly clock?: "real" | "manual";
   /** Additional etcd flags for every member, such as `["--snapshot-count=100"]`. */
@@ -61,13 +61,12 @@ export class ClusterMember {
    * only this library's clients can reach.
    */
   readonly endpoint: string;
-  /** @deprecated Use {@link connect}, which returns the client of `quorate/client`. */
-  readonly client: TestClient;
   readonly #settings: Settings;
   readonly #hosts: Hosts;
   readonly #clients: PublicClients;
   readonly #drive: VirtualDrive;
   readonly #process: MemberProcess;
+  #client: Client | undefined;
   #host: Host | undefined;
 
   /** @internal */
@@ -79,12 +78,11 @@ export class ClusterMember {
     this.#clients = clients;
     this.#drive = new VirtualDrive({ seed });
     this.#process = new MemberProcess(name);
-    this.client = new TestClient({
-      endpoints: [endpoint],
-      platform: hosts.client,
-      hold: hosts.newHold(),
-      isServed: () => this.isRunningOrStarting,
-    });
+  }
+
+  /** Like {@link TestCluster.client}, but the client uses only this member. */
+  get client(): Client {
+    return (this.#client ??= this.#clients.open([this.endpoint]));
   }
 
   /** Whether the member has started and has not since stopped, crashed or failed. */
@@ -153,7 +151,6 @@ export class ClusterMember {
       this.#host = host;
       return { settings: this.#settings, platform: host.platform, onStarted: () => host.openToPeers() };
     });
-    this.client.memberStarted();
     this.#clients.memberStarted(this.endpoint);
   }
 
@@ -176,12 +173,11 @@ export class ClusterMember {
 export class TestCluster implements AsyncDisposable {
   /** All members, running or not, ordered by name. */
   readonly members: readonly ClusterMember[];
-  /** @deprecated Use {@link connect}, which returns the client of `quorate/client`. */
-  readonly client: TestClient;
   readonly #hosts: Hosts;
   readonly #clients: PublicClients;
   readonly #internet: VirtualInternet;
   readonly #hold = new ProcessHold();
+  #client: Client | undefined;
   #isClosed = false;
 
   private constructor(
@@ -194,12 +190,6 @@ export class TestCluster implements AsyncDisposable {
     this.#hosts = hosts;
     this.#clients = clients;
     this.#internet = internet;
-    this.client = new TestClient({
-      endpoints: members.map(({ endpoint }) => endpoint),
-      platform: hosts.client,
-      hold: hosts.newHold(),
-      isServed: () => members.some(({ isRunningOrStarting }) => isRunningOrStarting),
-    });
   }
 
   /** @see startCluster */
@@ -221,7 +211,6 @@ export class TestCluster implements AsyncDisposable {
         members.push(new ClusterMember(name, endpoint, settings, hosts, clients, seed * membersMax + position));
       }
     } catch (error) {
-      for (const { client } of members) client.close();
       await hosts.release();
       throw error;
     }
@@ -233,6 +222,16 @@ export class TestCluster implements AsyncDisposable {
       throw error;
     }
     return cluster;
+  }
+
+  /** A client of `quorate/client` with the default options, which connects on first use. See {@link connect}. */
+  get client(): Client {
+    return (this.#client ??= this.#clients.open(this.members.map(({ endpoint }) => endpoint)));
+  }
+
+  /** @internal The platform from which the members' endpoints can be reached. */
+  get clientPlatform(): Platform {
+    return this.#hosts.client;
   }
 
   /**
@@ -330,7 +329,6 @@ export class TestCluster implements AsyncDisposable {
     const propagation = waitForCrashPropagation(this.#hosts.client.clock).then(() => {
       for (const other of this.members) if (other.leaderId === id) other.forgetLeader();
     });
-    for (const { client } of [this, ...this.members]) client.memberCrashed(propagation);
     this.#clients.memberCrashed(propagation);
   }
 
@@ -348,7 +346,6 @@ export class TestCluster implements AsyncDisposable {
   async restart(member: ClusterMember): Promise<void> {
     if (this.#isClosed) throw new Error(`Cannot restart ${member.name}: its cluster was closed, start a new one`);
     await this.run(this.#hold.during(member.start(), startMsMax));
-    this.client.memberStarted();
   }
 
   /** With the manual clock, advances virtual time and runs every timer that becomes due. With the real clock, sleeps. */
@@ -369,8 +366,6 @@ export class TestCluster implements AsyncDisposable {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.heal();
-    this.client.close();
-    for (const { client } of this.members) client.close();
     const closing = this.#clients.close();
     if (closing !== undefined) await this.run(closing);
     // The data is discarded, and a graceful shutdown would only waste time on leadership transfers.

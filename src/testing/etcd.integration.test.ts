@@ -4,30 +4,15 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { fullOr } from "../../test/support/counts.ts";
-import { type Change, startEtcd } from "./index.ts";
-
-function waitForValue<T>(getValue: () => T | undefined): Promise<T> {
-  return expect
-    .poll(getValue, { timeout: 30_000, interval: 5 })
-    .toBeDefined()
-    .then(() => getValue() as T);
-}
+import { startEtcd } from "./index.ts";
 
 test("an in-memory etcd serves requests and closes at the end of its scope", async () => {
   let endpoint: string;
   {
     await using etcd = await startEtcd();
     ({ endpoint } = etcd);
-    expect(await etcd.client.put("greeting", "hello")).toBe(2n);
-    expect(await etcd.client.get("greeting")).toBe("hello");
-    expect(await etcd.client.entry("greeting")).toMatchObject({ version: 1n, modRevision: 2n, lease: 0n });
-    expect(await etcd.client.putIf("greeting", 1n, "late")).toBe(false);
-    expect(await etcd.client.putIf("greeting", 2n, "again")).toBe(true);
-    expect(await etcd.client.get("greeting", { revision: 2n })).toBe("hello");
-    expect(await etcd.client.list("greet")).toHaveLength(1);
-    expect(await etcd.client.list("")).toHaveLength(1);
-    expect(await etcd.client.delete("greeting")).toBe(true);
-    expect(await etcd.client.delete("greeting")).toBe(false);
+    expect(await etcd.client.put("greeting", "hello")).toEqual({ revision: 2 });
+    expect(await etcd.client.get("greeting")).toMatchObject({ value: "hello" });
   }
   await expect(health(endpoint)).rejects.toThrow(/ECONNREFUSED/);
 });
@@ -47,26 +32,24 @@ test("acknowledged writes survive a crash and a stop, and the endpoint stays the
     expect(etcd.isRunning).toBe(false);
     await etcd.restart();
     expect(etcd.endpoint).toBe(endpoint);
-    expect(await etcd.client.list("key-")).toHaveLength(round + 1);
+    expect(await etcd.client.count({ prefix: "key-" })).toBe(round + 1);
   }
 });
 
 test("a watch resumes after a crash and delivers every change exactly once", async () => {
   await using etcd = await startEtcd();
-  const changes: Change[] = [];
-  const stop = etcd.client.watch("w/", (change) => changes.push(change), { prefix: true, fromRevision: 1n });
+  const watch = await etcd.client.watch({ prefix: "w/" });
   await etcd.client.put("w/1", "a");
-  await waitForValue(() => changes[0]);
+  const changes = [(await watch.next()).value];
   etcd.crash();
   await etcd.restart();
   await etcd.client.put("w/2", "b");
   await etcd.client.delete("w/1");
-  await waitForValue(() => changes[2]);
-  stop();
-  expect(changes).toEqual([
-    { type: "put", key: "w/1", value: "a", revision: 2n },
-    { type: "put", key: "w/2", value: "b", revision: 3n },
-    { type: "delete", key: "w/1", revision: 4n },
+  changes.push((await watch.next()).value, (await watch.next()).value);
+  expect(changes).toMatchObject([
+    { type: "put", key: "w/1", value: "a", modRevision: 2 },
+    { type: "put", key: "w/2", value: "b", modRevision: 3 },
+    { type: "delete", key: "w/1", modRevision: 4 },
   ]);
 });
 
@@ -79,7 +62,7 @@ test("data in a dataDir persists for the next start", async () => {
       expect(() => etcd.crash()).toThrow(/real disk/);
     }
     await using etcd = await startEtcd({ dataDir: join(folder, "data") });
-    expect(await etcd.client.get("on")).toBe("disk");
+    expect(await etcd.client.get("on")).toMatchObject({ value: "disk" });
   } finally {
     rmSync(folder, { recursive: true });
   }
@@ -92,7 +75,7 @@ test("a dataDir that another etcd uses is rejected with an error that names it",
     await expect(startEtcd({ dataDir: folder })).rejects.toThrow(
       `Cannot start an etcd in ${folder}: another etcd is using it`,
     );
-    expect(await etcd.client.put("k", "v")).toBe(2n);
+    expect(await etcd.client.put("k", "v")).toEqual({ revision: 2 });
   } finally {
     rmSync(folder, { recursive: true });
   }
@@ -111,8 +94,8 @@ const instanceCount = fullOr(200, 30);
 test(`one process can run ${instanceCount} instances, concurrently and in sequence`, async () => {
   const many = await Promise.all(Array.from({ length: 20 }, () => startEtcd()));
   await Promise.all(many.map(({ client }, position) => client.put("me", `${position}`)));
-  expect(await Promise.all(many.map(({ client }) => client.get("me")))).toEqual(
-    many.map((_, position) => `${position}`),
+  expect(await Promise.all(many.map(({ client }) => client.get("me")))).toMatchObject(
+    many.map((_, position) => ({ value: `${position}` })),
   );
   await Promise.all(many.map((etcd) => etcd[Symbol.asyncDispose]()));
   for (let round = 0; round < instanceCount - many.length; round++) {

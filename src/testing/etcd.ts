@@ -24,7 +24,6 @@ import { ReservedPorts } from "./reserved-ports.ts";
 import { MemberProcess, startMsMax } from "./member-process.ts";
 import { memoryDisk } from "../platform/virtual/memory-disk.ts";
 import { waitForCrashPropagation, StoppableClock } from "./stoppable-clock.ts";
-import { TestClient } from "./test-client.ts";
 
 /** Path of the data directory on the in-memory disk. */
 const memoryDataDir = "/etcd";
@@ -55,8 +54,6 @@ export class TestEtcd implements AsyncDisposable {
    * same across restarts.
    */
   readonly endpoint: string;
-  /** @deprecated Use {@link connect}, which returns the client of `quorate/client`. */
-  readonly client: TestClient;
   readonly #settings: Settings;
   readonly #platform: Platform;
   readonly #ports: ReservedPorts;
@@ -64,6 +61,7 @@ export class TestEtcd implements AsyncDisposable {
   readonly #clients: PublicClients;
   readonly #hold = new ProcessHold();
   readonly #process = new MemberProcess("this etcd");
+  #client: Client | undefined;
   #clock: StoppableClock | undefined;
   #isClosed = false;
 
@@ -74,12 +72,6 @@ export class TestEtcd implements AsyncDisposable {
     this.#drive = drive;
     [this.endpoint] = settings.values["listen-client-urls"];
     this.#clients = new PublicClients(platform, true);
-    this.client = new TestClient({
-      endpoints: [this.endpoint],
-      platform,
-      hold: new ProcessHold(),
-      isServed: () => this.#process.isRunningOrStarting,
-    });
   }
 
   /** @see startEtcd */
@@ -105,15 +97,17 @@ export class TestEtcd implements AsyncDisposable {
       );
       const drive = options.dataDir === undefined ? new VirtualDrive({ seed: platform.random.uint32() }) : undefined;
       const etcd = new TestEtcd(settings, platform, ports, drive);
-      await etcd.#start().catch((error: unknown) => {
-        etcd.client.close();
-        throw error;
-      });
+      await etcd.#start();
       return etcd;
     } catch (error) {
       await ports.release();
       throw error;
     }
+  }
+
+  /** A client of `quorate/client` with the default options, which connects on first use. See {@link connect}. */
+  get client(): Client {
+    return (this.#client ??= this.#clients.open([this.endpoint]));
   }
 
   /** Whether the member has started and has not since stopped, crashed or failed. */
@@ -162,14 +156,12 @@ export class TestEtcd implements AsyncDisposable {
     this.#clock?.stop();
     this.#process.kill();
     this.#clients.memberStopped(this.endpoint);
-    const propagation = waitForCrashPropagation(this.#platform.clock);
-    for (const client of [this.client, this.#clients]) client.memberCrashed(propagation);
+    this.#clients.memberCrashed(waitForCrashPropagation(this.#platform.clock));
   }
 
   /** Closes the clients, terminates the member and releases the port. In-memory data is discarded. Idempotent. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.client.close();
     const closing = this.#clients.close();
     if (closing !== undefined) await closing;
     // In-memory data is discarded, so it needs no graceful shutdown.
@@ -193,7 +185,6 @@ export class TestEtcd implements AsyncDisposable {
       return { settings: this.#settings, platform: { ...this.#platform, clock, disk, network: this.#ports } };
     });
     if (this.#isClosed) return this.#process.stop();
-    this.client.memberStarted();
     this.#clients.memberStarted(this.endpoint);
   }
 }

@@ -42,8 +42,6 @@ export interface Hosts {
   readonly timing: readonly string[];
   /** Whether to trigger the first election instead of waiting for an election timeout of real time. */
   readonly triggersFirstElection: boolean;
-  /** Creates a process hold for a client. Undefined in virtual time, which needs none. */
-  newHold(): ProcessHold | undefined;
   advance(milliseconds: number): Promise<void>;
   run<T>(promise: Promise<T>): Promise<T>;
   release(): Promise<void>;
@@ -97,7 +95,6 @@ export function manualHosts({ internet, log, seed }: HostsOptions & { readonly s
     listenUrl: onAnyAddress,
     timing: [],
     triggersFirstElection: false,
-    newHold: () => undefined,
     advance: (milliseconds) => scheduler.runFor(milliseconds),
     run: (promise) => scheduler.run(promise),
     release: () => Promise.resolve(),
@@ -130,7 +127,6 @@ export function realHosts({ internet, log }: HostsOptions): Hosts {
     listenUrl: (url) => (url.includes(".invalid") ? onAnyAddress(url) : url),
     timing: ["--heartbeat-interval=50", "--election-timeout=500"],
     triggersFirstElection: true,
-    newHold: () => new ProcessHold(),
     advance(milliseconds) {
       const elapsed = sleep(client.clock, milliseconds);
       return hold.during(elapsed, milliseconds + 1_000);

@@ -2,5 +2,3 @@
 export { type ClusterMember, type ClusterOptions, startCluster, type TestCluster } from "./cluster.ts";
 export { type EtcdOptions, startEtcd, type TestEtcd } from "./etcd.ts";
 export type { TestConnectOptions } from "./public-clients.ts";
-export { type Change, type Entry, TestClient, type WatchOptions } from "./test-client.ts";
-export { methods } from "../client/methods.ts";

@@ -1,6 +1,6 @@
 import { expect, test, vi } from "vitest";
 import { CompactedError, LeaseLostError, UnknownOutcomeError } from "../client/api/index.ts";
-import { methods, startCluster, startEtcd } from "./index.ts";
+import { startCluster, startEtcd } from "./index.ts";
 
 test("connect returns the public client, with its results and errors", async () => {
   await using etcd = await startEtcd();
@@ -11,7 +11,7 @@ test("connect returns the public client, with its results and errors", async () 
   const entry = { key: "k", value: "2", createRevision: 2, modRevision: 3, version: 2, lease: lease.id };
   for await (const listed of await client.list({ prefix: "" })) expect(listed).toStrictEqual(entry);
   expect([...(await client.bytes.get("k"))!.value]).toEqual([0x32]);
-  await etcd.client.call(methods.compact, { revision: 3n });
+  await etcd.client.compact(3);
   await expect(client.get("k", { revision: 2 })).rejects.toBeInstanceOf(CompactedError);
 });
 
@@ -51,6 +51,18 @@ test("close closes the clients, and ends a connect in progress", async () => {
   expect(await connecting).toContain("was closed");
   await expect(etcd.connect()).rejects.toThrow("was closed");
 });
+
+test.each([startEtcd, startCluster, () => startCluster({ clock: "manual" })])(
+  "`client` is one client, which close closes, also if it is first read afterwards: %#",
+  async (start) => {
+    const [used, unused] = [await start(), await start()];
+    expect(used.client).toBe(used.client);
+    for (const etcd of [used, unused]) {
+      await etcd.close();
+      await expect(etcd.client.get("k")).rejects.toThrow("closed");
+    }
+  },
+);
 
 test("a write immediately after the leader's crash succeeds, whichever member the client uses", async () => {
   await using cluster = await startCluster({ clock: "manual" });

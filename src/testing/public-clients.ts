@@ -2,7 +2,7 @@
  * The clients of `quorate/client` that a test member or cluster has opened. They run on the members' platform, so they
  * follow the manual clock, and a client that a test forgets does not keep the process alive.
  */
-import { openClient } from "../client/api/open-client.ts";
+import { openClient, openPlainClient } from "../client/api/open-client.ts";
 import type { Client, ConnectOptions } from "../client/api/types.ts";
 import type { Network } from "../platform/network.ts";
 import { ProcessHold } from "../platform/node/index.ts";
@@ -56,6 +56,13 @@ export class PublicClients {
     };
   }
 
+  /** A client that is usable immediately. After {@link close}, it is closed. */
+  open(endpoints: readonly string[]): Client {
+    const client = openPlainClient(this.#platform, endpoints);
+    if (this.#isClosed) void client.close();
+    return this.#add(client);
+  }
+
   async connect(endpoints: readonly string[], options: TestConnectOptions): Promise<Client> {
     if (this.#isClosed) throw closedError();
     if ("endpoints" in options) throw new TypeError("Cannot set endpoints: use connect of quorate/client for that");
@@ -71,11 +78,7 @@ export class PublicClients {
         await client.close();
         throw closedError();
       }
-      this.#clients.push(client);
-      return interceptCalls(client, {
-        delay: (method) => (writes.has(method) ? this.#crashPropagation : undefined),
-        wait: (promise) => this.#held(promise),
-      });
+      return this.#add(client);
     } finally {
       this.#connecting.delete(attempt);
       signal?.removeEventListener("abort", abort);
@@ -108,6 +111,14 @@ export class PublicClients {
     for (const attempt of this.#connecting) attempt.abort(closedError());
     if (this.#clients.length === 0) return undefined;
     return this.#held(Promise.all(this.#clients.map((client) => client.close())));
+  }
+
+  #add(client: Client): Client {
+    this.#clients.push(client);
+    return interceptCalls(client, {
+      delay: (method) => (writes.has(method) ? this.#crashPropagation : undefined),
+      wait: (promise) => this.#held(promise),
+    });
   }
 
   #held<T>(promise: Promise<T>): Promise<T> {

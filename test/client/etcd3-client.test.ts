@@ -121,7 +121,7 @@ test('a lease that another client revokes emits "lost"', async () => {
   const lease = client.lease(60);
   await lease.put("leased-until-lost").value("x");
   const lost = new Promise<string>((resolve) => lease.on("lost", ({ message }) => resolve(message)));
-  await etcd.client.revoke(BigInt(await lease.grant()));
+  await etcd.client.revokeLease(BigInt(await lease.grant()));
   await lease.keepaliveOnce().catch(() => undefined);
   expect(await lost).toMatch(/lease/i);
   expect(await client.get("leased-until-lost").string()).toBeNull();

@@ -39,12 +39,12 @@ test("every example in the reference page runs unchanged", { timeout: examplesMs
 const leaks = {
   "an etcd with a watch and a lease that is renewed": `
     const etcd = await startEtcd();
-    etcd.client.watch("k", () => undefined);
-    etcd.client.keepAlive(await etcd.client.grant(60));
+    await etcd.client.watch("k");
+    await etcd.client.lease(60);
     await etcd.client.put("k", "v");`,
   "a cluster that has lost quorum, and a watch on it": `
     const cluster = await startCluster();
-    cluster.client.watch("k", () => undefined);
+    await cluster.client.watch("k");
     await cluster.client.put("k", "v");
     for (const member of cluster.members.slice(1)) cluster.crash(member);`,
   "a public client with a lock and a watch": `
@@ -67,26 +67,6 @@ test.concurrent.each(Object.entries(leaks))("the process exits without closing %
   expect(await node(name)).toEqual({ code: 0, stdout: "done\n", stderr: "" });
 });
 
-test.concurrent("the process stays alive for watch events that its own calls cause", async () => {
-  const name = join(project, "watch-events.cjs");
-  writeFileSync(
-    name,
-    `const { methods, startEtcd } = require("quorate/testing");
-    (async () => {
-      const { client } = await startEtcd();
-      const lease = await client.grant(1);
-      await client.put("k", "v", { lease });
-      console.log((await new Promise((resolve) => client.watch("k", resolve))).type);
-      const stream = await client.raw.open(methods.watch);
-      await stream.send(methods.watch.request.fromPartial({ createRequest: { key: Buffer.from("k") } }));
-      void client.put("k", "again");
-      for await (const { events } of stream) if (events.length > 0) break;
-      console.log("received");
-    })();`,
-  );
-  expect(await node(name)).toEqual({ code: 0, stdout: "delete\nreceived\n", stderr: "" });
-});
-
 test.concurrent.each([
   ["mjs", 'import { startEtcd } from "quorate/testing"; import * as errors from "quorate/client";'],
   ["cjs", 'const { startEtcd } = require("quorate/testing"), errors = require("quorate/client");'],
@@ -99,9 +79,9 @@ test.concurrent.each([
       `${imports}
     (async () => {
       const etcd = await startEtcd();
-      const client = await etcd.connect();
+      const { client } = etcd;
       const watch = await client.watch("k");
-      await client.put("k", "v", { lease: await etcd.client.grant(1) });
+      await client.put("k", "v", { lease: await client.grantLease(1) });
       for await (const { type } of watch) if (type === "delete") break;
       console.log((await client.get("k", { revision: 99 }).catch((error) => error)) instanceof errors.EtcdError);
       const { signal } = await client.lease(2);
@@ -117,20 +97,18 @@ test.concurrent.each([
 /** `npm run test:installation` covers the older module resolution modes, with a TypeScript version that supports them. */
 test("has type declarations for ESM, CommonJS and bundlers", async () => {
   const text = `
-    import { methods, startCluster, startEtcd, type Change, type Entry, type TestEtcd } from "quorate/testing";
-    import type { Client } from "quorate/client";
+    import { startCluster, startEtcd, type TestEtcd } from "quorate/testing";
+    import type { Client, Entry } from "quorate/client";
     export async function use(): Promise<string> {
       const etcd: TestEtcd = await startEtcd({ flags: ["--max-request-bytes=1024"] });
-      const entries: Entry[] = await etcd.client.list("");
-      etcd.client.watch("k", (change: Change) => change.key);
-      const { kvs } = await etcd.client.call(methods.range, { key: new Uint8Array(1) });
+      const entry: Entry | undefined = await etcd.client.get("k");
       const client: Client = await etcd.connect({ timeoutMs: 1000 });
       // @ts-expect-error: the member sets the endpoints.
       await etcd.connect({ endpoints: [] });
       await etcd.close();
       // @ts-expect-error: unknown options are type errors.
       await startEtcd({ nothing: 1 });
-      return entries[0].value + kvs.length + (await (await startCluster()).waitForLeader()).name;
+      return entry?.value + (await (await startCluster()).waitForLeader()).name;
     }`;
   const files = ["use.ts", "use.mts", "use.cts"].map((name) => join(project, name));
   for (const file of files) writeFileSync(file, text);

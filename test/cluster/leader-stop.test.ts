@@ -9,7 +9,7 @@ import { methods } from "../../src/client/methods.ts";
 import { Watches } from "../../src/client/tools/watches.ts";
 import { startCluster } from "../../src/testing/index.ts";
 import { WatchCreateRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
-import { bytes, connect, put } from "../support/client.ts";
+import { bytes, connect, put, withClient } from "../support/client.ts";
 import { eventually } from "../support/cluster.ts";
 
 const root = { user: "root", password: "root" };
@@ -42,10 +42,11 @@ async function openIdleStream(endpoint: string): Promise<() => boolean> {
 
 test("watches, leases and writes of authenticated users continue while the leader shuts down", async () => {
   await using cluster = await startCluster();
-  const { raw } = cluster.client;
-  await raw.call(methods.userAdd, { name: "root", password: "root" });
-  await raw.call(methods.userGrantRole, { user: "root", role: "root" });
-  await raw.call(methods.authEnable, {});
+  await withClient(cluster.leader().endpoint, async (raw) => {
+    await raw.call(methods.userAdd, { name: "root", password: "root" });
+    await raw.call(methods.userGrantRole, { user: "root", role: "root" });
+    await raw.call(methods.authEnable, {});
+  });
   const leader = cluster.leader();
   const followers = cluster.followers().map(({ endpoint }) => endpoint);
   const client = connect([leader.endpoint, ...followers], root);

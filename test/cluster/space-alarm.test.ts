@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { startCluster } from "../../src/testing/index.ts";
 import { AlarmRequest_AlarmAction as AlarmAction, AlarmType } from "../../src/wire/gen/etcdserverpb/rpc.ts";
+import { connectFrom } from "../support/client.ts";
 
 const noSpace = "etcdserver: mvcc: database space exceeded";
 const quotaBytes = 1 << 20;
@@ -10,8 +11,9 @@ const quotaBytes = 1 << 20;
 test("each full member raises its alarm on its first write, and the alarms are disarmed one by one", async () => {
   await using cluster = await startCluster({ clock: "manual", flags: [`--quota-backend-bytes=${quotaBytes}`] });
   const { members, client } = cluster;
+  const raw = connectFrom(cluster.clientPlatform, members[0].endpoint);
   const alarm = (action: AlarmAction, memberID = 0n) =>
-    cluster.run(client.call(methods.alarm, { action, memberID, alarm: AlarmType.NOSPACE }));
+    cluster.run(raw.call(methods.alarm, { action, memberID, alarm: AlarmType.NOSPACE }));
   const raisedBy = async (): Promise<bigint[]> => {
     const { alarms } = await alarm(AlarmAction.GET);
     return alarms.map(({ memberID }) => memberID);
@@ -23,7 +25,7 @@ test("each full member raises its alarm on its first write, and the alarms are d
   }
   // One alarm per member, however many writes it rejects.
   await expect(cluster.run(members[0].client.put("k", tooLarge))).rejects.toThrow(noSpace);
-  await expect(cluster.run(members[0].client.grant(100))).rejects.toThrow(noSpace);
+  await expect(cluster.run(members[0].client.grantLease(100))).rejects.toThrow(noSpace);
   const full = await raisedBy();
   expect(new Set(full).size).toBe(members.length);
 

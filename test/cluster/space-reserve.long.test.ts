@@ -4,6 +4,7 @@ import { readMemberSpace } from "../../src/tools/diagnosis/space.ts";
 import { spaceText } from "../../src/cli/quorate/space/text.ts";
 import { methods } from "../../src/client/methods.ts";
 import { startCluster, type TestCluster } from "../../src/testing/index.ts";
+import { connectFrom } from "../support/client.ts";
 
 const [quotaBytes, requestBytes] = [4_000_000, 150_000];
 const reserveBytes = 6 * requestBytes;
@@ -51,8 +52,9 @@ async function fill(keyOf: (count: number) => string): Promise<string[]> {
   return [...new Set(keys)];
 }
 
-const alarms = async () => (await cluster.run(cluster.client.call(methods.alarm, {}))).alarms;
-const space = () => cluster.run(readMemberSpace(cluster.client, { endpoint: "m1", limit: 1, timeoutMs: 5_000 }));
+const raw = () => connectFrom(cluster.clientPlatform, cluster.members[0].endpoint);
+const alarms = async () => (await cluster.run(raw().call(methods.alarm, {}))).alarms;
+const space = () => cluster.run(readMemberSpace(raw(), { endpoint: "m1", limit: 1, timeoutMs: 5_000 }));
 
 test.each([
   ["live data", (count: number) => `object-${count}`],
@@ -73,11 +75,11 @@ test.each([
 test("a file that deletions have grown beyond the quota is shrunk, and accepts writes again", async () => {
   await start(1);
   const { client } = cluster;
-  const status = () => cluster.run(client.call(methods.status, {}));
+  const status = () => cluster.run(client.status());
   const keys = await fill((count) => `object-${count}`);
   await cluster.run(Promise.all(keys.map((key) => client.put(key, `${value}deleted`))));
   for (const key of keys.slice(0, 3)) await cluster.run(client.delete(key));
-  await cluster.run(client.call(methods.compact, { revision: (await status()).header!.revision, physical: true }));
+  await cluster.run(client.compact((await status()).revision, { physical: true }));
   expect((await space()).usage?.shortage?.cause).toBe("free-pages");
   await cluster.advance(13_000);
   expect((await status()).dbSize).toBeLessThan(quotaBytes);
@@ -110,7 +112,7 @@ test.each(["--quorate-space-compact=false", "--auto-compaction-retention=1h"])(
     const marked = await cluster.run(Promise.all(keys.map((key) => tryPut(key, `${value}deleted`))));
     expect(new Set(marked)).toEqual(new Set([true, false]));
     await cluster.run(cluster.client.put(lease, "renewed"));
-    await cluster.run(cluster.client.call(methods.range, { key: Buffer.from(lease), revision: 2n }));
+    await cluster.run(cluster.client.get(lease, { revision: 2 }));
   },
 );
 
@@ -127,9 +129,9 @@ test.each(["command", "time"])(
     expect(text).toMatch(/Why: .* MB are history.*\n +Until: +the automatic compaction, due by \S+Z \(in 4\ds\)/);
     expect(await cluster.run(tryPut("new", value))).toBe(false);
 
-    const revision = BigInt(/To end it now: +\S+ etcdctl compaction --physical (\d+)\n/.exec(text)![1]);
+    const revision = Number(/To end it now: +\S+ etcdctl compaction --physical (\d+)\n/.exec(text)![1]);
     if (remedy === "time") await cluster.advance((member.usage!.shortage!.secondsLeft! + 2) * 1_000);
-    else await cluster.run(cluster.client.call(methods.compact, { revision, physical: true }));
+    else await cluster.run(cluster.client.compact(revision, { physical: true }));
     expect(await cluster.run(tryPut("new", value))).toBe(true);
     expect((await space()).usage?.shortage).toBeUndefined();
   },

@@ -3,6 +3,7 @@ import { afterEach, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { startCluster, type TestCluster } from "../../src/testing/index.ts";
 import { AlarmRequest_AlarmAction as AlarmAction } from "../../src/wire/gen/etcdserverpb/rpc.ts";
+import { connectFrom } from "../support/client.ts";
 
 const noSpace = "etcdserver: mvcc: database space exceeded";
 const minute = 60_000;
@@ -12,9 +13,12 @@ const value = "v".repeat(32 << 10);
 let cluster: TestCluster;
 afterEach(() => cluster[Symbol.asyncDispose]());
 
-const alarms = async () =>
-  (await cluster.run(cluster.client.call(methods.alarm, { action: AlarmAction.GET }))).alarms.length;
-const status = () => cluster.run(cluster.client.call(methods.status, {}));
+async function alarms(): Promise<number> {
+  const raw = connectFrom(cluster.clientPlatform, cluster.members[0].endpoint);
+  return (await cluster.run(raw.call(methods.alarm, { action: AlarmAction.GET }))).alarms.length;
+}
+const status = () => cluster.run(cluster.client.status());
+const firstVersion = () => cluster.run(cluster.client.get("key0", { revision: 2 }));
 
 /** Writes until a write is rejected. @returns the number of accepted writes. */
 async function fill(keyOf: (number: number) => string, maxWrites = 1_000): Promise<number> {
@@ -36,11 +40,10 @@ test("a database full of history accepts writes again automatically, and keeps r
   expect(accepted).toBeLessThan(1_000);
   expect(await alarms()).toBeGreaterThan(0);
   await cluster.advance(20_000);
-  const { header } = await cluster.run(cluster.client.call(methods.range, { key: Buffer.from("key0"), revision: 2n }));
-  expect(header!.revision, "history of the last 30 seconds is readable").toBeGreaterThan(2n);
+  expect(await firstVersion(), "history of the last 30 seconds is readable").toMatchObject({ modRevision: 2 });
   await cluster.advance(1.5 * minute);
   expect(await alarms()).toBe(0);
-  expect(Number((await status()).dbSize)).toBeLessThan(quotaBytes / 4);
+  expect((await status()).dbSize).toBeLessThan(quotaBytes / 4);
   await cluster.run(cluster.client.put("key0", "after"));
 });
 
@@ -57,8 +60,7 @@ test.each([
   await fill((count) => `key${count % 4}`);
   await cluster.advance(minutes * minute);
   expect(await alarms()).toBe(1);
-  const { kvs } = await cluster.run(cluster.client.call(methods.range, { key: Buffer.from("key0"), revision: 2n }));
-  expect(kvs).toHaveLength(1);
+  expect(await firstVersion()).toMatchObject({ modRevision: 2 });
 });
 
 test("with live data at the quota only new data is rejected, and no alarm blocks other writes", async () => {
@@ -73,13 +75,13 @@ test("with live data at the quota only new data is rejected, and no alarm blocks
 
   await cluster.run(client.put("lease", "holder=b"));
   await cluster.run(client.put("compact_rev_key", "2"));
-  const lease = await cluster.run(client.grant(60));
-  expect(await cluster.run(client.putIf("lock", 0n, "me", { lease }))).toBe(true);
+  const lease = await cluster.run(client.grantLease(60));
+  const lock = { compare: [{ key: "lock", modRevision: 0 }], success: [{ put: "lock", value: "me", lease }] };
+  expect(await cluster.run(client.txn(lock))).toMatchObject({ succeeded: true });
   await expect(cluster.run(client.put("object-new", value))).rejects.toThrow(noSpace);
 
   for (let count = 0; count < accepted; count += 2) await cluster.run(client.delete(`object${count}`));
-  const { header } = await status();
-  await cluster.run(client.call(methods.compact, { revision: header!.revision }));
+  await cluster.run(client.compact((await status()).revision));
   await cluster.advance(10_000);
   expect(await fill((count) => `object${count}`, 10), "free pages are reused for new data").toBe(10);
   expect(await alarms()).toBe(0);

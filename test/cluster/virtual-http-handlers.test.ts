@@ -1,6 +1,7 @@
 /** The HTTP handlers, metrics, gateway and WebSockets of a member, in virtual time on the virtual network. */
 import { afterEach, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
+import { connectFrom } from "../support/client.ts";
 import { VirtualProcess } from "../support/virtual-process.ts";
 
 let member: VirtualProcess;
@@ -122,14 +123,14 @@ test("a sleeping failpoint in a commit, compaction or defragmentation delays tha
   member = await VirtualProcess.start(["--compaction-batch-limit=10"]);
   const { failpoints, scheduler, client } = member;
   for (const point of backgroundFailpoints) {
-    let revision = 0n;
-    for (let write = 0; write < 30; write++) revision = await member.run(client.put("a", `${write}`));
+    let revision = 0;
+    for (let write = 0; write < 30; write++) ({ revision } = await member.run(client.put("a", `${write}`)));
     failpoints.set(point, "1*sleep(3000)");
     const call = { timeoutMs: 120_000 };
     let isDone = false;
-    const work = point.startsWith("defrag")
-      ? client.raw.call(methods.defragment, {}, call)
-      : client.raw.call(methods.compact, { revision, physical: true }, call);
+    const work: Promise<unknown> = point.startsWith("defrag")
+      ? connectFrom(member.outside, member.clientUrl).call(methods.defragment, {}, call)
+      : client.compact(revision, { ...call, physical: true });
     void work.then(() => (isDone = true));
     await scheduler.runUntil(() => failpoints.slots[point]?.hits === 1);
     const startedMs = scheduler.nowMs;
@@ -147,10 +148,10 @@ test("a sleeping beforeSendWatchResponse delays the watch stream, which then del
   const { failpoints, scheduler, client } = member;
   const seen: [string, number][] = [];
   const startedMs = scheduler.nowMs;
-  const stop = client.watch(
-    "a",
-    (change) => void seen.push([change.type === "put" ? change.value : "", scheduler.nowMs]),
-  );
+  const watch = await member.run(client.watch("a"));
+  const watching = (async () => {
+    for await (const { value } of watch) seen.push([value, scheduler.nowMs]);
+  })();
   await scheduler.runFor(1_000);
   failpoints.set("beforeSendWatchResponse", "1*sleep(10000)");
   for (let write = 0; write < 5; write++) await member.run(client.put("a", `${write}`));
@@ -159,5 +160,6 @@ test("a sleeping beforeSendWatchResponse delays the watch stream, which then del
   await scheduler.runUntil(() => seen.length === 5);
   expect(seen.map(([value]) => value)).toEqual(["0", "1", "2", "3", "4"]);
   expect(seen[0][1] - startedMs).toBeGreaterThan(10_000);
-  stop();
+  watch.close();
+  await watching;
 });

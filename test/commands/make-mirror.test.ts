@@ -25,8 +25,8 @@ test.each([
   const args = [`--endpoints=${source.endpoint}`, "make-mirror", ...flags, destination.endpoint];
   const mirror = spawn(program("etcdctl"), args, { stdio: "ignore" });
   try {
-    await expect.poll(() => destination.client.get(copied), { timeout: 30_000 }).toBe("new");
-    expect(await Promise.all(others.map((key) => destination.client.get(key)))).toEqual(["untouched", "untouched"]);
+    await expect.poll(() => destination.client.get(copied), { timeout: 30_000 }).toMatchObject({ value: "new" });
+    for (const key of others) expect(await destination.client.get(key)).toMatchObject({ value: "untouched" });
   } finally {
     mirror.kill();
   }

@@ -7,15 +7,20 @@ import { examplesOf, type Job, lacksRoot, Shell } from "./shell.ts";
 import { createProject, expectWorkingDependency, expectWorkingPrograms, greeting, importStatements } from "./usage.ts";
 
 const underJsdom = `
-const { methods, startCluster, startEtcd } = require("quorate/testing");
+const { startCluster, startEtcd } = require("quorate/testing");
 test.each([startEtcd, startCluster, () => startEtcd({ dataDir: "jsdom.etcd" })])("%#", async (start) => {
   expect(typeof document).toBe("object");
   jest.useFakeTimers();
   const etcd = await start();
-  await etcd.client.put("grüße", "hello", { lease: await etcd.client.grant(60) });
-  await etcd.client.call(methods.put, { key: Uint8Array.of(97), value: Uint8Array.of(98) });
-  expect((await etcd.client.list("")).map(({ key }) => key)).toStrictEqual(["a", "grüße"]);
-  await etcd.client.call(methods.userAdd, { name: "ann", password: "secret" });
+  await etcd.client.put("grüße", "hello", { lease: await etcd.client.grantLease(60) });
+  await etcd.client.put(Uint8Array.of(97), Uint8Array.of(98));
+  expect((await Array.fromAsync(await etcd.client.list({ prefix: "" }))).map(({ key }) => key)).toStrictEqual(["a", "grüße"]);
+  const status = await new Promise((resolve) =>
+    require("node:http")
+      .request((etcd.endpoint ?? etcd.leader().endpoint) + "/v3/auth/user/add", { method: "POST", agent: false }, (response) => resolve(response.resume().statusCode))
+      .end('{"name":"ann","password":"secret"}'),
+  );
+  expect(status).toBe(200);
   const client = await require("quorate/client").connect({ endpoints: etcd.endpoint ?? etcd.members.map((member) => member.endpoint) });
   const lock = await client.lock("jsdom");
   expect((await client.get(Uint8Array.of(97))).value).toBe("b");
@@ -23,7 +28,7 @@ test.each([startEtcd, startCluster, () => startEtcd({ dataDir: "jsdom.etcd" })])
   expect(lock.signal.aborted).toBe(true);
   const connected = await etcd.connect();
   expect((await connected.get("a")).value).toBe("b");
-  await etcd.client.call(methods.compact, { revision: 3n });
+  await etcd.client.compact(3);
   await expect(connected.get("a", { revision: 1 })).rejects.toBeInstanceOf(require("quorate/client").CompactedError);
   await etcd.close();
 }, 60000);`;

@@ -54,7 +54,7 @@ for (const options of [{}, { clock: "manual", seed: 1 }]) {
     const run = (promise) => (options.clock === "manual" ? cluster.run(promise) : promise);
     await run(cluster.client.put("key", "value"));
     cluster.crash(await run(cluster.waitForLeader()));
-    assert.equal(await run(cluster.client.get("key")), "value");
+    assert.equal((await run(cluster.client.get("key"))).value, "value");
     await cluster.close();
     console.log("passed: cluster");
   });

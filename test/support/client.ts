@@ -2,6 +2,7 @@
 import { Client, type Credentials } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import { createNodePlatform, createStderrLogger } from "../../src/platform/node/index.ts";
+import type { Platform } from "../../src/platform/platform.ts";
 import { type ClusterTls, securityOf } from "./cluster-tls.ts";
 import { defaultTimeoutMs } from "./process.ts";
 
@@ -12,22 +13,28 @@ export function connect(
   tls?: ClusterTls,
   maxSendBytes = 0,
 ): Client {
-  const log = createStderrLogger("fatal");
-  const { network, clock, random } = createNodePlatform({ log });
   return new Client({
-    network,
-    clock,
-    random,
-    log,
-    endpoints: typeof endpoint === "string" ? [endpoint] : endpoint,
+    ...clientOptions(createNodePlatform({ log: createStderrLogger("fatal") }), endpoint),
     credentials,
     security: tls && { ...securityOf(tls), verifiesServer: true },
+    maxSendBytes,
+  });
+}
+
+/** A client on a virtual platform, which needs no closing. */
+export function connectFrom(platform: Platform, endpoint: string | readonly string[]): Client {
+  return new Client(clientOptions(platform, endpoint));
+}
+
+function clientOptions({ network, clock, random, log }: Platform, endpoint: string | readonly string[]) {
+  const limits = {
     dialTimeoutMs: 5_000,
     keepaliveTimeMs: 0,
     keepaliveTimeoutMs: 0,
-    maxSendBytes,
+    maxSendBytes: 0,
     maxReceiveBytes: 0,
-  });
+  };
+  return { network, clock, random, log, endpoints: [endpoint].flat(), ...limits };
 }
 
 export async function withClient<T>(

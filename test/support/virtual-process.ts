@@ -1,6 +1,8 @@
 /** A complete member as `etcd` runs it, with listeners and failpoints, in virtual time on a virtual network. */
 import { Failpoints } from "../../src/base/failpoints.ts";
 import { Url } from "../../src/base/url.ts";
+import { openPlainClient } from "../../src/client/api/open-client.ts";
+import type { Client } from "../../src/client/api/types.ts";
 import { serveFailpoints } from "../../src/embed/listeners/failpoint-control.ts";
 import { runMember, type RunningMember } from "../../src/embed/run-member.ts";
 import { parseArguments } from "../../src/embed/settings/parse.ts";
@@ -15,7 +17,6 @@ import {
   VirtualInternet,
   type VirtualPlatform,
 } from "../../src/platform/virtual/index.ts";
-import { TestClient } from "../../src/testing/test-client.ts";
 
 const host = "10.0.0.1";
 
@@ -31,7 +32,7 @@ export class VirtualProcess {
   readonly failpoints: Failpoints;
   /** The clients' platform. */
   readonly outside: VirtualPlatform;
-  readonly client: TestClient;
+  readonly client: Client;
   readonly clientUrl = `http://${host}:2379`;
   readonly metricsUrl = `http://${host}:2381`;
   readonly controlUrl = `http://${host}:22381`;
@@ -54,7 +55,7 @@ export class VirtualProcess {
     const failpoints = this.failpoints.slots;
     const platform = createVirtualPlatform({ scheduler, internet, log, drive, host, seed: 1, failpoints });
     this.outside = createVirtualPlatform({ scheduler, internet, log, drive, host: "10.0.1.1", seed: 2 });
-    this.client = new TestClient({ endpoints: [this.clientUrl], platform: this.outside });
+    this.client = openPlainClient(this.outside, [this.clientUrl]);
     this.#dialer = new HttpDialer({ platform: this.outside, dialTimeoutMs: 1_000 });
     this.#start = async () => {
       await serveFailpoints(this.failpoints, `${host}:22381`, platform);

@@ -53,6 +53,16 @@ export async function openClient(platform: ClientPlatform, options: ConnectOptio
     await transport.close();
     throw error;
   }
+  return clientOf(transport);
+}
+
+/** A plaintext client with the default options. Its calls wait for the first connection, as they do for a later one. */
+export function openPlainClient(platform: ClientPlatform, endpoints: readonly string[]): Client {
+  const defaults = { security: undefined, onConnection: undefined, auth: undefined, timeoutMs: defaultTimeoutMs };
+  return clientOf(new Transport({ ...platform, ...channelLimits, ...defaults, endpoints }));
+}
+
+function clientOf(transport: Transport): Client {
   return {
     ...namespaceOf(transport),
     status: (options = {}) => status(transport, options),

@@ -78,9 +78,6 @@ interface TimeLimits {
   readonly failoverDeadline: number | undefined;
 }
 
-/** The part of a client that watches and lease keep-alives need. */
-export type StreamOpener = Pick<Client, "channel" | "open" | "hasCredentials">;
-
 export class Client {
   readonly channel: Channel;
   readonly #options: ClientOptions;

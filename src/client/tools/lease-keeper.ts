@@ -3,7 +3,7 @@ import type { Timer } from "../../platform/clock.ts";
 import { sleep } from "../../platform/sleep.ts";
 import { Code, reasons } from "../../wire/errors.ts";
 import type { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
-import type { Client, StreamOpener } from "./client.ts";
+import type { Client } from "./client.ts";
 import { ClientError, clientError } from "../client-error.ts";
 import { methods } from "../methods.ts";
 import { ReopenedStream } from "./reopened-stream.ts";
@@ -62,7 +62,7 @@ async function renewOnce(
 }
 
 export class LeaseKeeper {
-  readonly #client: StreamOpener;
+  readonly #client: Client;
   readonly #leaseId: bigint;
   readonly #handlers: LeaseHandlers;
   readonly #stream: ReopenedStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
@@ -71,7 +71,7 @@ export class LeaseKeeper {
   #deadline: Timer;
   #isStopped = false;
 
-  private constructor(client: StreamOpener, leaseId: bigint, handlers: LeaseHandlers) {
+  private constructor(client: Client, leaseId: bigint, handlers: LeaseHandlers) {
     this.#client = client;
     this.#leaseId = leaseId;
     this.#handlers = handlers;
@@ -90,7 +90,7 @@ export class LeaseKeeper {
     });
   }
 
-  static start(client: StreamOpener, leaseId: bigint, handlers: LeaseHandlers): LeaseKeeper {
+  static start(client: Client, leaseId: bigint, handlers: LeaseHandlers): LeaseKeeper {
     const keeper = new LeaseKeeper(client, leaseId, handlers);
     keeper.#stream.start();
     return keeper;

@@ -4,7 +4,7 @@
  */
 import { Code, reasons, statusText } from "../../wire/errors.ts";
 import { WatchResponse, type WatchCreateRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
-import type { StreamOpener } from "./client.ts";
+import type { Client } from "./client.ts";
 import { ClientError } from "../client-error.ts";
 import type { Fields } from "../message-stream.ts";
 import { methods } from "../methods.ts";
@@ -32,7 +32,7 @@ export class Watches {
   readonly #entries = new Set<Entry>();
   #isClosed = false;
 
-  constructor(client: StreamOpener, { endsWithoutLeader = false }: WatchesOptions = {}) {
+  constructor(client: Client, { endsWithoutLeader = false }: WatchesOptions = {}) {
     this.#stream = new WatchStream({
       clock: client.channel.clock,
       open: () => client.open(methods.watch, { requireLeader: true }),
