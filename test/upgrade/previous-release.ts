@@ -7,13 +7,13 @@ import { removeFolder, root, temporaryFolder } from "../support/process.ts";
 
 /** Newest first. `hasLegacyMarkers`: the release writes files in `member/` that later ones ignore. */
 export const releases = [
-  { version: "0.8.0", commit: "19919d1e", hasChart: true, hasAutoJoin: true, hasLegacyMarkers: false },
-  { version: "0.7.0", commit: "813aeac7", hasChart: true, hasAutoJoin: true, hasLegacyMarkers: false },
-  { version: "0.6.0", commit: "2cfe350f", hasChart: true, hasAutoJoin: true, hasLegacyMarkers: false },
-  { version: "0.5.0", commit: "d45041fa", hasChart: true, hasAutoJoin: true, hasLegacyMarkers: false },
-  { version: "0.4.0", commit: "6a455489", hasChart: true, hasAutoJoin: true, hasLegacyMarkers: false },
-  { version: "0.3.0", commit: "29099ed2", hasChart: true, hasAutoJoin: true, hasLegacyMarkers: true },
-  { version: "0.2.0", commit: "b2c089c6", hasChart: false, hasAutoJoin: false, hasLegacyMarkers: false },
+  { version: "0.8.0", commit: "19919d1e", hasChart: true, hasLegacyMarkers: false },
+  { version: "0.7.0", commit: "813aeac7", hasChart: true, hasLegacyMarkers: false },
+  { version: "0.6.0", commit: "2cfe350f", hasChart: true, hasLegacyMarkers: false },
+  { version: "0.5.0", commit: "d45041fa", hasChart: true, hasLegacyMarkers: false },
+  { version: "0.4.0", commit: "6a455489", hasChart: true, hasLegacyMarkers: false },
+  { version: "0.3.0", commit: "29099ed2", hasChart: true, hasLegacyMarkers: true },
+  { version: "0.2.0", commit: "b2c089c6", hasChart: false, hasLegacyMarkers: false },
 ];
 const versions = releases.map(({ version }) => version);
 const selected = releases.find(({ version }) => version === (process.env["QUORATE_UPGRADE_FROM"] ?? versions[0]));

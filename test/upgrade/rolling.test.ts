@@ -1,6 +1,6 @@
 /**
  * Three voters and a learner upgrade from the previous release under load, and roll back. They use mutual TLS, authentication,
- * a continuous backup, and auto-join if that release has it.
+ * a continuous backup, and auto-join.
  */
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -42,7 +42,7 @@ function start(index: number, bin: string): Promise<void> {
   ];
   if (index === learner)
     flags.push("--initial-cluster-state=existing", `--initial-cluster=${cluster.initialCluster([...voters, learner])}`);
-  else if (previousRelease.hasAutoJoin) flags.push("--quorate-auto-join");
+  else flags.push("--quorate-auto-join");
   return cluster.start([index], bin, flags);
 }
 
@@ -127,7 +127,7 @@ test(`a cluster of ${previousRelease.commit} upgrades one member at a time, and 
       await expectPermissions(index);
       await cluster.makeLeader(index);
       // The leader and the remaining voter admit a member of the other release.
-      if (index === 1 && previousRelease.hasAutoJoin) await replaceVolume(2, from);
+      if (index === 1) await replaceVolume(2, from);
       await load.waitForWrites(retainedEntries);
     }
     // The tools of each release work with the members of the other.
