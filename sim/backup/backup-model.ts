@@ -7,7 +7,7 @@
  *        cluster, they reach that state by themselves.
  *     5. Undelete restores the latest deletion of each object, also from history that only the repository has.
  */
-import { generateIdentity, identityToRecipient } from "age-encryption";
+import { generateX25519Identity, identityToRecipient } from "age-encryption";
 import { methods } from "../../src/client/methods.ts";
 import { planRestore, type RestoreTarget } from "../../src/offline/restore/restore-plan.ts";
 import { defaultBump, restorePoint } from "../../src/offline/restore/restore-point.ts";
@@ -215,7 +215,7 @@ export class BackupModel {
   }
 
   async #changeKey(): Promise<void> {
-    const identity = await generateIdentity();
+    const identity = await generateX25519Identity();
     this.#identities.push(identity);
     this.#world.backupStore.recipients = [await identityToRecipient(identity)];
   }

@@ -13,7 +13,7 @@ export interface FileDigest {
   readonly sha256: string;
 }
 
-/** @throws {Error} that names the invalid recipient. */
+/** @throws {Error} that names the invalid recipient, or if only some are post-quantum. */
 export function createEncrypter(recipients: readonly string[]): Encrypter {
   const encrypter = new Encrypter();
   for (const recipient of recipients) {
@@ -25,6 +25,9 @@ export function createEncrypter(recipients: readonly string[]): Encrypter {
       });
     }
   }
+  // The library would reject these only when it encrypts.
+  if (new Set(recipients.map((recipient) => /^age1(tag)?pq1/.test(recipient))).size > 1)
+    throw new Error("post-quantum age recipients (age1pq1...) cannot be mixed with others; keep one kind");
   return encrypter;
 }
 
