@@ -21,7 +21,7 @@ const otherCa = makeCertificate({ name: "other", extensions: [isAuthority()], ke
 const [member, user] = [1, 2].map((keyNumber) =>
   makeCertificate({ issuer, keyNumber, extensions: [alternativeNames("IP:127.0.0.1")] }),
 );
-const [memberKey, key] = [member, user].map((each) => each.key.export({ type: "pkcs8", format: "pem" }) as string);
+const [memberKey, key] = [member, user].map((each) => each.key.export({ type: "pkcs8", format: "pem" }));
 const [ca, cert] = [issuer.pem, user.pem];
 const [caFile, certFile, keyFile] = [write("ca.crt", ca), write("user.crt", cert), write("user.key", key)];
 const keyLines = key.trim().split("\n").slice(1, -1);

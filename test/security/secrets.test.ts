@@ -93,7 +93,7 @@ async function useSecrets(): Promise<{ tokens: string[]; errorOutputs: string[] 
 
 test.each(["simple", "jwt"] as const)("no secret leaks with %s tokens", { timeout: 120_000 }, async (kind) => {
   const { privateKey, publicKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
-  const key = privateKey.export({ type: "pkcs8", format: "pem" }) as string;
+  const key = privateKey.export({ type: "pkcs8", format: "pem" });
   writeFileSync(join(folder, "key.pem"), key, { mode: 0o600 });
   writeFileSync(join(folder, "public.pem"), publicKey.export({ type: "spki", format: "pem" }));
   const jwt = `jwt,priv-key=${folder}/key.pem,pub-key=${folder}/public.pem,sign-method=ES256,ttl=10m`;

@@ -3,7 +3,7 @@ import { getRawAsset } from "node:sea";
 import { cacheHeaderBytes, compile, evaluate, type ProgramBundle } from "./compile-cache.ts";
 
 function asset(name: string): Buffer {
-  return Buffer.from(getRawAsset(name) as ArrayBuffer);
+  return Buffer.from(getRawAsset(name));
 }
 
 const script = compile(asset("program.cjs"), "program.cjs", asset("program.v8cache").subarray(cacheHeaderBytes));

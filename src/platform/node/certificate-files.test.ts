@@ -33,7 +33,7 @@ const forms: readonly (readonly [KeyKind, "pkcs1" | "pkcs8" | "sec1"])[] = [
 
 test.each(forms)("reads a %s key in %s format", (kind, type) => {
   const { privateKey } = keyPair(kind);
-  const key = privateKey.export({ type, format: "pem" }) as string;
+  const key = privateKey.export({ type, format: "pem" });
   expect(subjectOf(makeCertificate({ key: kind }).pem, key)).toBe("CN=leaf");
   // Some tools label every key "PRIVATE KEY".
   expect(subjectOf(makeCertificate({ key: kind }).pem, key.replace(/(BEGIN|END) \w+ PRIVATE/g, "$1 PRIVATE"))).toBe(
@@ -43,7 +43,7 @@ test.each(forms)("reads a %s key in %s format", (kind, type) => {
 
 test("reads PEM files with surrounding text, any line ending and any Unicode encoding", () => {
   const { pem, key } = makeCertificate();
-  const keyText = key.export({ type: "sec1", format: "pem" }) as string;
+  const keyText = key.export({ type: "sec1", format: "pem" });
   const parameters = "-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n";
   const utf16 = Buffer.from(`\ufeff${pem}`, "utf16le");
   for (const certificate of [
@@ -65,7 +65,7 @@ test("reads PEM files with surrounding text, any line ending and any Unicode enc
 test("finds the leaf certificate at any position in the file", () => {
   const root = makeCertificate({ name: "root", keyNumber: 1, extensions: [isAuthority()] });
   const leaf = makeCertificate({ issuer: root });
-  const key = leaf.key.export({ type: "pkcs8", format: "pem" }) as string;
+  const key = leaf.key.export({ type: "pkcs8", format: "pem" });
   const pair = readKeyPair(write("chain.crt", root.pem + leaf.pem), write("chain.key", key));
   expect(pair.certificate.subject.text).toBe("CN=leaf");
   expect(pair.chain.map((der) => Buffer.from(der))).toEqual([leaf.der, root.der]);
@@ -73,7 +73,7 @@ test("finds the leaf certificate at any position in the file", () => {
 
 test("a CA file yields all its certificates, ignores other blocks, and fails if a certificate is malformed", () => {
   const [one, other] = [1, 2].map((keyNumber) => makeCertificate({ name: "twin", keyNumber }));
-  const key = one.key.export({ type: "pkcs8", format: "pem" }) as string;
+  const key = one.key.export({ type: "pkcs8", format: "pem" });
   expect(parseAuthorities(Buffer.from(`old:\n${one.pem}${key}new:\r\n${other.pem}`), "ca.crt")).toHaveLength(2);
   const broken = one.pem.replace(/\n.{20}/, `\n${"A".repeat(20)}`);
   expect(() => parseAuthorities(Buffer.from(broken + other.pem), "ca.crt")).toThrow("x509: malformed certificate");
@@ -82,12 +82,12 @@ test("a CA file yields all its certificates, ignores other blocks, and fails if 
 
 test("unusable key pairs are rejected with Go's messages", () => {
   const { pem, key } = makeCertificate();
-  const keyText = key.export({ type: "pkcs8", format: "pem" }) as string;
-  const unrelatedKey = keyPair("p256", 7).privateKey.export({ type: "pkcs8", format: "pem" }) as string;
+  const keyText = key.export({ type: "pkcs8", format: "pem" });
+  const unrelatedKey = keyPair("p256", 7).privateKey.export({ type: "pkcs8", format: "pem" });
   expect(() => subjectOf(pem, unrelatedKey)).toThrow("tls: private key does not match public key");
   expect(() => subjectOf(keyText, pem)).toThrow("PEM inputs may have been switched");
   expect(() => subjectOf(pem, pem)).toThrow("tls: found a certificate rather than a key");
   expect(() => subjectOf(pem, "nothing")).toThrow("tls: failed to find any PEM data in key input");
-  const ed448 = keyPair("ed448").privateKey.export({ type: "pkcs8", format: "pem" }) as string;
+  const ed448 = keyPair("ed448").privateKey.export({ type: "pkcs8", format: "pem" });
   expect(() => subjectOf(pem, ed448)).toThrow("tls: found unknown private key type in PKCS#8 wrapping");
 });

@@ -56,7 +56,7 @@ export function parseKeyPair(certFile: Buffer, keyFile: Buffer): KeyPair {
   return {
     certificate,
     cert: chain.map((bytes) => toPem(bytes)).join(""),
-    key: key.export({ type: "pkcs8", format: "pem" }) as string,
+    key: key.export({ type: "pkcs8", format: "pem" }),
     chain,
   };
 }

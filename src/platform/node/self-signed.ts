@@ -68,7 +68,7 @@ export function selfSigned({ hosts, notBeforeMs, notAfterMs }: SelfSignedOptions
   const der = sequence(toBeSigned, algorithm, signature);
   return {
     certificate: toPem(der),
-    key: privateKey.export({ type: "sec1", format: "pem" }) as string,
+    key: privateKey.export({ type: "sec1", format: "pem" }),
   };
 }
 

@@ -53,7 +53,7 @@ function leaf(spec: CertificateSpec = {}): GeneratedCertificate {
 }
 
 function pairOf({ pem, key }: GeneratedCertificate): { certFile: string; keyFile: string } {
-  return { certFile: write(pem), keyFile: write(key.export({ type: "pkcs8", format: "pem" }) as string) };
+  return { certFile: write(pem), keyFile: write(key.export({ type: "pkcs8", format: "pem" })) };
 }
 
 async function listen(changes: Partial<ServerTls> = {}): Promise<number> {

@@ -71,7 +71,7 @@ test("the header's alg must be the configured method", () => {
 
 test("a token signed with the public key as an HMAC secret is rejected", () => {
   const key = keyFor("RS256");
-  const publicPem = createPublicKey(key).export({ type: "spki", format: "pem" }).toString();
+  const publicPem = createPublicKey(key).export({ type: "spki", format: "pem" });
   const tokens = tokensFor("RS256", { signingKey: key, verifyingKey: createPublicKey(key) });
   expect(tokens.identify(signed(header, claims, publicPem))).toBeUndefined();
 });

@@ -81,7 +81,7 @@ export class WaiterDeletions implements WaiterKeys {
 
   mayBeJoin({ type, data }: Entry, key: Uint8Array): boolean {
     const bytes = Buffer.from(data.buffer, data.byteOffset, data.length);
-    if (type !== EntryType.Normal || !bytes.includes(key as Buffer)) return false;
+    if (type !== EntryType.Normal || !bytes.includes(key)) return false;
     const request = decodeEntryRequest(data, readFirstCompare);
     return request.kind === "txn" && request.txn.compare.some((compare) => equalBytes(compare.key, key));
   }
