@@ -58,6 +58,8 @@ function runWithWatchdog(job: Job): Promise<boolean> {
   return new Promise((resolve) => {
     const worker = new Worker(new URL(import.meta.url), {
       workerData: job,
+      // Each worker would strip the types of all targets again.
+      env: { ...process.env, NODE_COMPILE_CACHE: join("node_modules", ".cache", "fuzz") },
       resourceLimits: { maxOldGenerationSizeMb: heapMegabytesMax },
     });
     let count = -1;
