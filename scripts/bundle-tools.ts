@@ -11,7 +11,7 @@ const programs = ["etcdctl", "etcdutl", "etcd", "quorate"];
 
 /** Modules that take milliseconds to load, or that a startup snapshot cannot contain. */
 const lazyPattern =
-  /^(?:node:(?:child_process|crypto|dns|dns\/promises|fs\/promises|https?|module|net|os|perf_hooks|stream\/promises|timers\/promises|tls|tty|v8|vm|worker_threads|zlib)|bcryptjs|pino|yaml)$/;
+  /^(?:node:(?:child_process|crypto|dns|dns\/promises|fs\/promises|https?|module|net|os|perf_hooks|stream\/promises|timers\/promises|tls|tty|v8|vm|worker_threads|zlib)|bcryptjs|pino|temporal-polyfill|yaml)$/;
 
 /**
  * Loads those modules when one of their named exports is first read. The proxy is the prototype, because esbuild copies a

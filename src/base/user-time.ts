@@ -1,4 +1,6 @@
 /** Parses timestamps that users type. */
+// Some builds of Node.js 26, such as conda-forge's, lack Temporal. Elsewhere this is the built-in one.
+import { Temporal } from "temporal-polyfill";
 import { parseDuration } from "./duration.ts";
 
 export interface UserTime {

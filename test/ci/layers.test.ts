@@ -12,8 +12,8 @@ const rejected: readonly Case[] = [
   ["raft", "new Date().getTime();"],
   ["raft", "new Date;"],
   ["raft", "Date();"],
-  ["raft", "Temporal.Now.instant();"],
-  ["raft", "const { Now } = Temporal;"],
+  ["raft", "Temporal.Instant.from(text);"],
+  ["raft", 'import { Temporal } from "temporal-polyfill"; Temporal.Now.instant();'],
   ["raft", "const { now } = Date;"],
   ["repair", "Math.random();"],
   ["repair", 'const random = Math["random"];'],
@@ -53,7 +53,7 @@ const rejected: readonly Case[] = [
 ];
 
 const accepted: readonly Case[] = [
-  ["base", "Temporal.Instant.fromEpochMilliseconds(0);"],
+  ["base", 'import { Temporal } from "temporal-polyfill"; Temporal.Instant.from(text);'],
   ["raft", "new Date(0); Date.parse(text); Math.floor(1.5); for (const each of []);"],
   ["raft", '// Date.now()\nconst text = "setTimeout(";'],
   ["raft", "export function run(process: () => void) { process(); }"],
