@@ -1,4 +1,4 @@
-/** Both libraries of the installed package on conda-forge's Node.js, Bun and Deno. */
+/** Both libraries of the installed package on the oldest supported Node.js, Bun and Deno. */
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
