@@ -39,7 +39,7 @@ export interface Disk {
   /** Space on the file system that holds `path`; undefined if it is not reported. */
   volume(path: string): Promise<VolumeSpace | undefined>;
   /** Takes an exclusive lock on a directory without waiting. Undefined when another quorate program, or this one, holds it. */
-  tryLockDirectory(path: string, options?: DirectoryLockOptions): Promise<DirectoryLock | undefined>;
+  tryLockDirectory(path: string): Promise<DirectoryLock | undefined>;
   /** Whether a process holds an fcntl(2) lock on the file. False where the system does not show such locks. */
   hasRecordLock(path: string): Promise<boolean>;
   /**
@@ -55,21 +55,7 @@ export interface DirectoryLock {
   release(): void;
 }
 
-export interface DirectoryLockOptions {
-  /** The caller only reads, and may be unable to create files in the directory. */
-  readonly isReadOnly?: boolean;
-  /**
-   * Also excludes a process in another container if only one of the two has the `flock` program. The process without it
-   * waits a second.
-   */
-  readonly mayBeShared?: boolean;
-}
-
-/** The name of a socket that a {@link DirectoryLock} may put in its directory. @param id - 12 hexadecimal digits. */
-export function lockSocketName(id: string): string {
-  return `lock-${id}.sock`;
-}
-
+/** Releases up to 0.8.0 locked some directories with a socket file, which remains if their process was killed. */
 export function isLockSocket(name: string): boolean {
   return /^lock-[0-9a-f]{12}\.sock$/.test(name);
 }
@@ -131,8 +117,8 @@ export interface DiskFile {
   truncate(size: number): void;
   truncateAsync(size: number): Promise<void>;
   /**
-   * Takes an exclusive flock(2) without waiting; false when another process holds it. Released by `close`. Where flock is
-   * unavailable this only checks for another holder, so it does not replace {@link Disk.tryLockDirectory}.
+   * Takes an exclusive flock(2) without waiting; false when another process holds it. Released by `close`. Windows,
+   * and Bun and Deno on Linux, take no lock, so this does not replace {@link Disk.tryLockDirectory}.
    */
   tryLock(): Promise<boolean>;
   /** @param comparesDevice - distinguishes the file from its copy on a mounted snapshot of the volume, which has the same inode number. */

@@ -40,7 +40,7 @@ export class FencedDisk implements Disk {
   syncDirectory: Disk["syncDirectory"] = (path) => this.#disk.syncDirectory(path);
   syncDirectorySync: Disk["syncDirectorySync"] = (path) => this.#disk.syncDirectorySync(path);
   volume: Disk["volume"] = (path) => this.#disk.volume(path);
-  tryLockDirectory: Disk["tryLockDirectory"] = (path, options) => this.#disk.tryLockDirectory(path, options);
+  tryLockDirectory: Disk["tryLockDirectory"] = (path) => this.#disk.tryLockDirectory(path);
   hasRecordLock: Disk["hasRecordLock"] = (path) => this.#disk.hasRecordLock(path);
   inheritOwner: Disk["inheritOwner"] = (model, roots) => this.#disk.inheritOwner(model, roots);
 

@@ -1,29 +1,23 @@
 /** The lock on a directory holds for one mount of its volume, so it is taken again on each new mount. */
-import { type DirectoryLock, type DirectoryLockOptions, type Disk, DiskError } from "./disk.ts";
+import { type DirectoryLock, type Disk, DiskError } from "./disk.ts";
 
 export class RemountableLock implements DirectoryLock {
   readonly #disk: Disk;
   readonly #path: string;
-  readonly #options: DirectoryLockOptions;
   /** By device. An earlier mount stays locked, because another container may still use it. */
   readonly #locks = new Map<number, DirectoryLock>();
   #isReleased = false;
 
-  private constructor(disk: Disk, path: string, options: DirectoryLockOptions) {
+  private constructor(disk: Disk, path: string) {
     this.#disk = disk;
     this.#path = path;
-    this.#options = options;
   }
 
   /** As {@link Disk.tryLockDirectory}. For startup: it blocks the event loop. */
-  static async tryAcquire(
-    disk: Disk,
-    path: string,
-    options: DirectoryLockOptions = {},
-  ): Promise<RemountableLock | undefined> {
-    const lock = await disk.tryLockDirectory(path, options);
+  static async tryAcquire(disk: Disk, path: string): Promise<RemountableLock | undefined> {
+    const lock = await disk.tryLockDirectory(path);
     if (lock === undefined) return undefined;
-    const held = new RemountableLock(disk, path, options);
+    const held = new RemountableLock(disk, path);
     try {
       held.#locks.set(disk.stat(path).device, lock);
     } catch (error) {
@@ -42,7 +36,7 @@ export class RemountableLock implements DirectoryLock {
     const path = this.#path;
     const device = (await this.#disk.statAsync(path))?.device;
     if (device === undefined || this.#locks.has(device)) return verify();
-    const lock = await this.#disk.tryLockDirectory(path, this.#options);
+    const lock = await this.#disk.tryLockDirectory(path);
     if (lock === undefined) throw new DiskError("EWOULDBLOCK", path, `${path} is locked by another process`);
     try {
       await verify();

@@ -123,7 +123,7 @@ const hasSystemd = spawnSync("systemd-analyze", ["--version"]).error === undefin
 
 test("the unit starts the program with what it reads", () => {
   const unit = file("deploy/etcd.service");
-  expect(unit).toMatch(/^Type=notify\nNotifyAccess=all$/m);
+  expect(unit).toMatch(/^Type=notify$/m);
   const variables = /^Environment=(.*)$/m.exec(unit)?.[1] ?? "";
   const names = [...variables.matchAll(/ETCD_(\w+)=/g)].map(([, name]) => name.toLowerCase().replaceAll("_", "-"));
   for (const name of names) parseArguments([`--${name}=x`]);

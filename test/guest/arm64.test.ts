@@ -60,6 +60,7 @@ test("the four programs work, and upstream reads their WAL and their restored sn
     });
   }
   await emulated("etcdctl", [...clientFlags, "defrag"]);
+  await expect(run("flock", ["--nonblock", join(folder, "data/member/snap/db"), "true"])).rejects.toThrow("flock");
   expect(await emulated("etcdctl", [...clientFlags, "put", "last", "value"])).toBe("OK");
   await emulated("etcdctl", [...clientFlags, "snapshot", "save", "saved.db"]);
   await emulated("quorate", ["backup", "verify", "saved.db"]);

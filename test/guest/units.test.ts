@@ -45,6 +45,16 @@ async function expectCleanStop(): Promise<void> {
   expect(await unitState(guest)).toMatchObject({ ActiveState: "inactive", Result: "success", ExecMainStatus: "0" });
 }
 
+/** The member holds flock(2) on its directory and its database, and notifies systemd without a helper or a warning. */
+async function expectOwnSystemCalls(dataDir: string): Promise<void> {
+  for (const path of [dataDir, `${dataDir}/member/snap/db`]) {
+    expect(await guest.run(`flock --nonblock --conflict-exit-code 75 ${path} true || echo $?`)).toBe("75");
+  }
+  expect(await guest.run("systemctl show etcd --value -p NotifyAccess")).toBe("main");
+  expect(await unitState(guest)).toMatchObject({ StatusText: "Ready to serve client requests" });
+  expect(await guest.run("journalctl -u etcd -o cat")).not.toContain("ExperimentalWarning");
+}
+
 async function removeUnit(): Promise<void> {
   await guest.run(`systemctl disable --now etcd; rm -rf ${unitPath}{,.d} /var/lib/etcd; systemctl daemon-reload`);
 }
@@ -99,6 +109,7 @@ describe("the shipped unit", () => {
     const { MainPID, StatusText } = await unitState(guest);
     expect(StatusText).toContain("Ready");
     expect((await guest.run("ps -o pid=,ni=,user= -C etcd")).split(/\s+/)).toEqual([MainPID, "-10", "etcd"]);
+    await expectOwnSystemCalls("/var/lib/etcd");
   });
 
   test("the member writes its audit log and its backup", async () => {
@@ -160,6 +171,7 @@ describe("a hardened unit that works with upstream", () => {
     expect(await keys()).toEqual(written.toSorted());
     expect(await metric("quorate_memory_limit_bytes")).toBe(400 << 20);
     expect(await metric("quorate_backup_failures_total")).toBe(0);
+    await expectOwnSystemCalls("/var/lib/hardened/data");
     await expectCleanStop();
   });
 });

@@ -6,7 +6,7 @@ node=${1:?} image=${2:?}
 mkdir -p "$image"/{etc,opt,root,tmp,usr/{bin,local/{bin,lib/node_modules}},var/lib}
 chmod 1777 "$image/tmp"
 ln -s usr/bin "$image/bin"
-for name in sh env cp install ln mkdir mktemp rm tail tar gzip groupadd useradd flock sleep; do cp "$(type -P $name)" "$image/usr/bin"; done
+for name in sh env cp install ln mkdir mktemp rm tail tar gzip groupadd useradd sleep; do cp "$(type -P $name)" "$image/usr/bin"; done
 cp "$node/bin/node" "$image/usr/local/bin"
 ldd "$image"/usr/bin/* "$node/bin/node" | grep -oP '\s\K/\S+' | sort -u | xargs cp --dereference --parents --target-directory "$image"
 # It locates the libraries that are outside the default folders.

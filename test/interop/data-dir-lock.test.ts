@@ -128,17 +128,15 @@ describe.skipIf(upstreamEtcd("3.6") === undefined)(titleFor("3.6", "one data dir
     expect(await withClient(waiter.endpoint, (client) => get(client, "key"))).toBe("30");
   });
 
-  test("upstream starts on the directory of a killed member without flock, and on its tar archive", async () => {
-    const [dataDir, unpacked, path] = [folder(), folder(), folder()];
+  test("a member that can run no other program keeps upstream out until it is killed", async () => {
+    const [dataDir, path] = [folder(), folder()];
     symlinkSync(process.execPath, join(path, "node"));
     const member = await start({ dataDir, env: { PATH: path } });
+    const waiter = await launchWaiter(requireUpstreamEtcd("3.6").etcd, dataDir);
+    expect(await waiter.waitForLine("db file is flocked by another process")).toBe(true);
     await withClient(member.endpoint, (client) => put(client, "key", "value"));
     await member.kill();
-    const script = 'set -o pipefail; tar -Scf - -C "$0" . | tar -xf - -C "$1"';
-    expect((await runAsync("bash", ["-c", script, dataDir, unpacked])).code).toBe(0);
-    for (const directory of [dataDir, unpacked]) {
-      const upstream = await start({ command: requireUpstreamEtcd("3.6").etcd, dataDir: directory });
-      expect(await withClient(upstream.endpoint, (client) => get(client, "key"))).toBe("value");
-    }
+    expect(await waiter.waitUntilReady()).toBe(true);
+    expect(await withClient(waiter.endpoint, (client) => get(client, "key"))).toBe("value");
   });
 });

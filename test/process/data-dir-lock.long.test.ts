@@ -4,7 +4,7 @@
  */
 import { chmodSync, chownSync, lstatSync, mkdirSync, readdirSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { afterEach, beforeEach, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { get, put, withClient } from "../support/client.ts";
 import { program, removeFolder, runAsync, runSync, ServerProcess, temporaryFolder } from "../support/process.ts";
@@ -24,8 +24,7 @@ let barePath: string;
 
 beforeEach(() => {
   folder = temporaryFolder();
-  // Longer than a socket address.
-  dataDir = join(folder, "d".repeat(120));
+  dataDir = join(folder, "data");
   barePath = join(folder, "bin");
   mkdirSync(barePath);
   symlinkSync(process.execPath, join(barePath, "node"));
@@ -44,7 +43,7 @@ async function start(options: Partial<Parameters<typeof ServerProcess.start>[0]>
 const entries = (path: string): string[] =>
   readdirSync(path, { recursive: true }).map((name) => join(path, String(name)));
 
-test("without flock, a member excludes tools and members across a defragmentation, until kill -9", async () => {
+test("a member excludes tools and members across a defragmentation, until kill -9", async () => {
   const env = { PATH: barePath };
   const first = await start({ env });
   await withClient(first.endpoint, (client) => put(client, "key", "value"));
@@ -70,28 +69,24 @@ test("without flock, a member excludes tools and members across a defragmentatio
   await first.kill();
   expect(await second.waitUntilReady()).toBe(true);
   expect(await withClient(second.endpoint, (client) => get(client, "key"))).toBe("value");
-  await second.stop();
   expect(entries(dataDir).filter((path) => lstatSync(path).isSocket())).toEqual([]);
 });
 
-describe.runIf(canIsolate)("from other network and PID namespaces without /proc", () => {
-  const defragment = (path: string): ReturnType<typeof runAsync> => {
-    const tool = [program("etcdutl"), "defrag", "--data-dir", dataDir, "--timeout=1ms"];
-    return runAsync("env", [...isolated(path), ...tool]);
-  };
+test.runIf(canIsolate)("a member excludes a tool in other network and PID namespaces without /proc", async () => {
+  const tool = [program("etcdutl"), "defrag", "--data-dir", dataDir, "--timeout=1ms"];
+  const defragment = () => runAsync("env", [...isolated(barePath), ...tool]);
+  const server = await start({ env: { PATH: barePath } });
+  expect((await defragment()).stderr).toContain("is locked by another process");
+  await server.kill();
+  expect((await defragment()).code).toBe(0);
+});
 
-  test.each(["with", "without"])("a member %s flock excludes tools with and without it", async (kind) => {
-    const fullPath = process.env["PATH"] ?? "";
-    const server = await start({ env: { PATH: kind === "with" ? fullPath : barePath } });
-    // A program that copies by opening each entry fails on a socket.
-    if (kind === "with") expect(entries(dataDir).filter((path) => lstatSync(path).isSocket())).toEqual([]);
-    for (const path of [fullPath, barePath]) {
-      expect((await defragment(path)).stderr).toContain("is locked by another process");
-    }
-    await server.kill();
-    expect((await defragment(barePath)).code).toBe(0);
-    expect(readdirSync(dataDir)).toEqual(["member"]);
-  });
+test.runIf(process.platform === "linux")("a member that cannot lock does not start, and logs why", async () => {
+  const server = await ServerProcess.launch({ dataDir, env: { NODE_OPTIONS: "--no-experimental-ffi" } });
+  servers.push(server);
+  expect(await server.waitUntilReady()).toBe(false);
+  expect(await server.waitForLine(`cannot lock ${dataDir}: this Node.js has no node:ffi`)).toBe(true);
+  expect(entries(dataDir)).toEqual([]);
 });
 
 test.runIf(isRoot)("root leaves only files that belong to the owner of the data directory", async () => {

@@ -53,7 +53,7 @@ test("an idle member notices that its files were deleted, although a copy has ta
   cluster = await TestCluster.bootstrap([undefined]);
   const { dataDir, process } = cluster.members[0];
   process!.child.kill("SIGSTOP");
-  cpSync(dataDir, `${dataDir}.copy`, { recursive: true, filter: (path) => !path.endsWith(".sock") });
+  cpSync(dataDir, `${dataDir}.copy`, { recursive: true });
   rmSync(dataDir, { recursive: true });
   renameSync(`${dataDir}.copy`, dataDir);
   process!.child.kill("SIGCONT");

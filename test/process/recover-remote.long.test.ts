@@ -158,21 +158,15 @@ function sendTo(path: string, walDir = ""): Promise<void> {
   });
 }
 
-test.runIf(process.platform === "linux")(
-  "a member without the flock program is neither copied nor replaced",
-  async () => {
-    await server.kill();
-    const barePath = join(folder, "bare");
-    mkdirSync(barePath);
-    symlinkSync(process.execPath, join(barePath, "node"));
-    const running = join(folder, "a:b", "c");
-    server = await ServerProcess.start({ dataDir: running, env: { PATH: barePath } });
-    await expect(sendTo(running)).rejects.toThrow("is in use");
-    expect(recover("--from", `node1:${running}`, "--ssh", ssh).stderr).toContain("is in use");
-    await server.kill();
-    await sendTo(running);
-  },
-);
+test.runIf(process.platform === "linux")("a running member is neither copied nor replaced", async () => {
+  await server.kill();
+  const running = join(folder, "a:b", "c");
+  server = await ServerProcess.start({ dataDir: running });
+  await expect(sendTo(running)).rejects.toThrow("is in use");
+  expect(recover("--from", `node1:${running}`, "--ssh", ssh).stderr).toContain("is in use");
+  await server.kill();
+  await sendTo(running);
+});
 
 test.runIf(process.getuid?.() === 0)("a WAL directory that root has to create belongs to the member", async () => {
   const [target, walDir] = [join(folder, "target"), join(folder, "target-wal")];

@@ -42,7 +42,9 @@ export const allowedSkips: readonly AllowedSkip[] = [
       "test/installation/release.test.ts",
       "test/live-memory/defragmentation.test.ts",
       "test/process/installer-scripts.test.ts",
+      "test/process/data-dir-lock.long.test.ts",
       "test/process/log.test.ts",
+      "test/process/notify.test.ts",
       "test/process/priority.test.ts",
       "test/process/recover-remote.long.test.ts",
       "test/process/signals.test.ts",
@@ -66,6 +68,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
       "test/process/system-call-filter.test.ts",
       "test/backup/scheduled-backup.long.test.ts",
       "test/deploy/systemd-paths.test.ts",
+      "test/upgrade/data-dir-lock.test.ts",
     ],
   },
   {

@@ -265,7 +265,6 @@ function openLog({ values }: Settings): Logger {
 
 /** `etcd gateway ...` and `etcd grpc-proxy ...` are separate programs. */
 async function run(args: readonly string[]): Promise<void> {
-  serviceManager();
   if (args[0] !== "gateway" && args[0] !== "grpc-proxy") {
     showAsProgram();
     ignoreStraySignals();

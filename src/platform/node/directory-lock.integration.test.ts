@@ -1,13 +1,15 @@
-import { mkdirSync, readdirSync, statSync, symlinkSync, writeFileSync } from "node:fs";
-import { Server } from "node:net";
+import { spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { closeSync, linkSync, mkdirSync, openSync, readdirSync, statSync, symlinkSync } from "node:fs";
+import { createServer, Server } from "node:net";
 import { join } from "node:path";
-import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { removeDirectory, temporaryDirectory } from "../../../test/support/fixture.ts";
 import type { DirectoryLock } from "../disk.ts";
 import { tryLockDirectory } from "./directory-lock.ts";
-import { createStderrLogger } from "./stderr-logger.ts";
+import { tryFlock } from "./flock.ts";
 
-const log = createStderrLogger("fatal");
+const isLinux = process.platform === "linux";
 const held: (DirectoryLock | undefined)[] = [];
 let folder: string;
 
@@ -16,67 +18,74 @@ beforeEach(() => {
 });
 afterEach(() => {
   for (const lock of held.splice(0)) lock?.release();
-  vi.unstubAllEnvs();
   removeDirectory(folder);
 });
 
-async function tryLock(path: string, system?: string): Promise<DirectoryLock | undefined> {
-  const lock = await tryLockDirectory(path, {}, log, system);
+async function tryLock(path: string): Promise<DirectoryLock | undefined> {
+  const lock = await tryLockDirectory(path);
   held.push(lock);
   return lock;
 }
 
-describe.each([
-  { name: "on this system", system: undefined, hasFlock: true },
-  { name: "without the flock program", system: undefined, hasFlock: false },
-  { name: "with socket files only, as on macOS", system: "Darwin", hasFlock: false },
-])("$name", ({ system, hasFlock }) => {
-  beforeEach(() => {
-    if (!hasFlock) vi.stubEnv("PATH", folder);
-  });
-
-  test("every path to a directory shares one lock, and a release leaves no file", async () => {
-    const long = join(folder, "ü".repeat(100), "data");
-    const sibling = `${long}2`;
-    for (const path of [long, sibling]) mkdirSync(path, { recursive: true });
-    symlinkSync(long, join(folder, "link"));
-    const first = await tryLock(long, system);
-    expect(first).toBeDefined();
-    expect(await tryLock(long, system)).toBeUndefined();
-    expect(await tryLock(join(folder, "link"), system)).toBeUndefined();
-    expect(await tryLock(sibling, system)).toBeDefined();
-    first?.release();
-    expect(readdirSync(long)).toEqual([]);
-    expect(await tryLock(join(folder, "link"), system)).toBeDefined();
-  });
-
-  test("at most one of many simultaneous contenders wins", async () => {
-    for (let round = 0; round < 10; round++) {
-      const locks = await Promise.all(Array.from({ length: 6 }, () => tryLock(folder, system)));
-      expect(locks.filter((lock) => lock !== undefined).length).toBeLessThanOrEqual(1);
-      for (const lock of locks) lock?.release();
-    }
-    expect(await tryLock(folder, system)).toBeDefined();
-  });
+test("every path to a directory shares one lock, which creates no file", async () => {
+  const [path, sibling, link] = ["data", "data2", "link"].map((name) => join(folder, name));
+  for (const each of [path, sibling]) mkdirSync(each);
+  symlinkSync(path, link);
+  const first = await tryLock(path);
+  expect(first).toBeDefined();
+  expect(readdirSync(path)).toEqual([]);
+  expect(await tryLock(path)).toBeUndefined();
+  expect(await tryLock(link)).toBeUndefined();
+  expect(await tryLock(sibling)).toBeDefined();
+  first?.release();
+  expect(await tryLock(link)).toBeDefined();
 });
 
-test.runIf(process.platform === "linux").each([
-  ["is not executable", "", 0o644, "EACCES"],
-  ["has a missing interpreter", "#!/nonexistent\n", 0o755, "ENOENT"],
-  ["reports an error", "#!/bin/sh\necho no locks available >&2; exit 1\n", 0o755, "no locks available"],
-  ["is killed", "#!/bin/sh\nkill -9 $$\n", 0o755, "SIGKILL"],
-])("a flock program that %s is an error, and the lock stays free", async (_name, script, mode, reason) => {
-  writeFileSync(join(folder, "flock"), script, { mode });
-  vi.stubEnv("PATH", folder);
-  await expect(tryLock(folder)).rejects.toMatchObject({
-    code: "ENOLCK",
-    message: expect.stringContaining(reason) as string,
-  });
-  vi.unstubAllEnvs();
+test("exactly one of many simultaneous contenders wins", async () => {
+  for (let round = 0; round < 10; round++) {
+    const locks = await Promise.all(Array.from({ length: 6 }, () => tryLock(folder)));
+    expect(locks.filter((lock) => lock !== undefined)).toHaveLength(1);
+    for (const lock of locks) lock?.release();
+  }
+});
+
+test.runIf(isLinux)("the lock and another program's flock(2) exclude each other", async () => {
+  const descriptor = openSync(folder, "r");
+  const flock = () => spawnSync("flock", ["-xn", "0"], { stdio: [descriptor] }).status;
+  const lock = await tryLock(folder);
+  expect(flock()).toBe(1);
+  lock?.release();
+  expect(flock()).toBe(0);
+  expect(await tryLock(folder)).toBeUndefined();
+  closeSync(descriptor);
   expect(await tryLock(folder)).toBeDefined();
 });
 
-test.runIf(process.platform === "linux")("the inode number stays in use until its kernel name is free", async () => {
+test.runIf(isLinux)("simultaneous calls each get their own result, and only a conflict counts as locked", async () => {
+  const descriptors = Array.from({ length: 4 }, () => openSync(folder, "r"));
+  onTestFinished(() => descriptors.forEach((descriptor) => closeSync(descriptor)));
+  const [holder, ...others] = descriptors;
+  expect(await tryFlock(folder, () => holder)).toBe(true);
+  const results = await Promise.all(
+    [-1, ...others, holder].map((descriptor) => tryFlock(folder, () => descriptor).catch((error: unknown) => error)),
+  );
+  const failure = { code: "ENOLCK", message: `cannot lock ${folder}: flock: bad file descriptor` };
+  expect(results).toMatchObject([failure, false, false, false, true]);
+});
+
+test.runIf(isLinux)("the socket file of release 0.8.0 locks a directory only while a process listens", async () => {
+  // Longer than a socket address.
+  const path = join(folder, "ü".repeat(100));
+  mkdirSync(path);
+  const server = createServer().listen(join(folder, "socket"));
+  await once(server, "listening");
+  linkSync(join(folder, "socket"), join(path, "lock-0123456789ab.sock"));
+  expect(await tryLock(path)).toBeUndefined();
+  await once(server.close(), "close");
+  expect(await tryLock(path)).toBeDefined();
+});
+
+test.runIf(isLinux)("the inode number stays in use until its kernel name is free", async () => {
   const lock = await tryLock(folder);
   const { dev, ino } = statSync(folder);
   const isOpen = (): boolean =>

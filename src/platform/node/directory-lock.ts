@@ -1,44 +1,35 @@
 /**
  * An exclusive lock on a directory that is released when its process exits. See docs/decisions/0004-file-lock.md.
  *
+ *     Linux     flock(2), and an abstract socket for the processes that cannot call it
  *     Windows   a named pipe
- *     Linux     an abstract socket, and for other network namespaces flock(2) or, without the `flock` program, a socket file
- *     others    a socket file
- *
- * Linux avoids the socket file where it can, because programs that copy a directory by opening each entry fail on it.
+ *     others    flock(2)
  */
 import * as fs from "node:fs";
+import { connect, createServer, type Server } from "node:net";
 import { type } from "node:os";
-import { join } from "node:path";
-import { setTimeout as delay } from "node:timers/promises";
 import { promisify } from "node:util";
-import { messageOf } from "../../base/errors.ts";
-import { type DirectoryLock, type DirectoryLockOptions, DiskError, isLockSocket } from "../disk.ts";
-import type { Logger } from "../logger.ts";
-import { diskError, inPool } from "./disk-calls.ts";
-import { tryFlock } from "./flock.ts";
-import { bindKernelName, SocketFiles } from "./lock-sockets.ts";
+import { type DirectoryLock, isLockSocket } from "../disk.ts";
+import { diskError, hasCode, inPool } from "./disk-calls.ts";
+import { openWithFlock, tryFlock } from "./flock.ts";
 
 const fstat = promisify(fs.fstat);
 const open = promisify(fs.open);
 
-/** Time for a holder that uses flock to respond to a new socket file with its own. */
-const RESPONSE_MS = 1_000;
+/** The size of `sun_path` on Linux. */
+const abstractNameBytes = 108;
 
 /**
- * @param system - as `os.type()`.
  * @returns undefined when the directory is locked.
  * @throws {DiskError}
  */
-export async function tryLockDirectory(
-  path: string,
-  options: DirectoryLockOptions,
-  log: Logger,
-  system = type(),
-): Promise<DirectoryLock | undefined> {
-  const lock = new NodeDirectoryLock(path, await inPool(path, () => open(path, "r")), log);
+export async function tryLockDirectory(path: string): Promise<DirectoryLock | undefined> {
+  const system = type();
+  const descriptor = await (system === "Darwin" ? openWithFlock(path) : inPool(path, () => open(path, "r")));
+  if (descriptor === undefined) return undefined;
+  const lock = new NodeDirectoryLock(path, descriptor);
   try {
-    if ((await lock.acquire(system, options)) && (await lock.isCurrent())) return lock;
+    if ((await lock.acquire(system)) && (await lock.isCurrent())) return lock;
   } catch (error) {
     lock.release();
     throw diskError(path, error);
@@ -49,25 +40,27 @@ export async function tryLockDirectory(
 
 class NodeDirectoryLock implements DirectoryLock {
   readonly #path: string;
-  readonly #log: Logger;
   /** While the directory is open, no other directory can get its inode number. */
   readonly #descriptor: number;
-  readonly #sockets: SocketFiles;
-  readonly #resources: { close(): unknown }[] = [];
+  #server: Server | undefined;
   #isReleased = false;
 
-  constructor(path: string, descriptor: number, log: Logger) {
+  constructor(path: string, descriptor: number) {
     this.#path = path;
-    this.#log = log;
     this.#descriptor = descriptor;
-    this.#sockets = new SocketFiles(path, this.#descriptor);
   }
 
-  async acquire(system: string, options: DirectoryLockOptions): Promise<boolean> {
-    if (system === "Windows_NT") return this.#bindName(true);
-    const isAcquired = await (system === "Linux" ? this.#acquireOnLinux(options) : this.#acquireSocketFile(options, 0));
-    if (isAcquired && options.isReadOnly !== true) await this.#sockets.removeStale();
-    return isAcquired;
+  /** @param system - as `os.type()`. */
+  async acquire(system: string): Promise<boolean> {
+    if (system === "Darwin") return true;
+    if (system === "Windows_NT") return this.#bind(`\\\\.\\pipe\\${await this.#name()}`);
+    if (system === "Linux") {
+      // Some versions of libuv pad an abstract name and others do not. All agree on a name of the full size.
+      const address = `\0${await this.#name()}`.padEnd(abstractNameBytes, "-");
+      // A sandbox may forbid abstract sockets.
+      if (!(await this.#bind(address).catch(() => true)) || (await this.#hasListeningSocket())) return false;
+    }
+    return tryFlock(this.#path, () => this.#descriptor);
   }
 
   /** False when the directory was replaced while it was being locked. */
@@ -80,9 +73,8 @@ class NodeDirectoryLock implements DirectoryLock {
   release(): void {
     if (this.#isReleased) return;
     this.#isReleased = true;
-    this.#sockets.close();
-    for (const resource of this.#resources) resource.close();
-    // Last, because a new directory can then get the inode number, and with it the kernel name.
+    this.#server?.close();
+    // Last, because a new directory can then get the inode number, and with it the name.
     try {
       fs.closeSync(this.#descriptor);
     } catch {
@@ -90,71 +82,43 @@ class NodeDirectoryLock implements DirectoryLock {
     }
   }
 
-  async #acquireOnLinux(options: DirectoryLockOptions): Promise<boolean> {
-    // A sandbox may forbid abstract sockets. The locks below suffice then.
-    if (!(await this.#bindName(false).catch(() => true))) return false;
-    const flock = await tryFlock(this.#path, this.#descriptor);
-    if (flock === "busy") return false;
-    const isShared = options.mayBeShared === true;
-    if (flock === "unavailable") {
-      const hasData = isShared && !(await fs.promises.readdir(this.#path)).every(isLockSocket);
-      return this.#acquireSocketFile(options, hasData ? RESPONSE_MS : 0);
-    }
-    if (isShared) this.#respondToSocketFiles();
-    return !(await this.#sockets.isContended());
-  }
-
-  async #bindName(isWindows: boolean): Promise<boolean> {
-    const server = await bindKernelName(await this.#id(), isWindows);
-    if (server !== undefined) this.#resources.push(server);
-    return server !== undefined;
-  }
-
-  async #acquireSocketFile({ isReadOnly }: DirectoryLockOptions, waitMs: number): Promise<boolean> {
-    if (await this.#sockets.isContended()) return false;
-    try {
-      await this.#sockets.publish();
-    } catch (error) {
-      // A reader may be given a read-only directory, and some file systems cannot hold sockets.
-      if (this.#resources.length > 0 || isReadOnly === true) {
-        if (isReadOnly !== true) this.#warnAboutContainers(error);
-        return true;
-      }
-      throw new DiskError("ENOLCK", this.#path, `cannot lock ${this.#path}: ${messageOf(error)}`, { cause: error });
-    }
-    if (waitMs > 0) await delay(waitMs);
-    return !(await this.#sockets.isContended());
-  }
-
-  /** A contender in another container that lacks the `flock` program can see only a socket file. */
-  #respondToSocketFiles(): void {
-    const warn = (error: unknown): void => this.#warnAboutContainers(error);
-    let hasResponded = false;
-    const respond = async (name: string): Promise<void> => {
-      // The removal of a stale socket is an event too.
-      const status = await fs.promises.lstat(join(this.#path, name)).catch(() => undefined);
-      if (status === undefined || hasResponded || this.#isReleased) return;
-      hasResponded = true;
-      await this.#sockets.publish();
-    };
-    try {
-      const watcher = fs.watch(this.#path, { persistent: false }, (_event, name) => {
-        if (name !== null && isLockSocket(name)) respond(name).catch(warn);
-      });
-      this.#resources.push(watcher.on("error", warn));
-    } catch (error) {
-      warn(error);
-    }
-  }
-
-  #warnAboutContainers(error: unknown): void {
-    const message = "the directory lock excludes a process in another container only if both have the flock program";
-    this.#log.warn(message, { path: this.#path, error });
-  }
-
   /** The same for every path, symbolic link and bind mount that leads to the directory. */
-  async #id(): Promise<string> {
+  async #name(): Promise<string> {
     const { dev, ino } = await fstat(this.#descriptor, { bigint: true });
-    return `${dev.toString(16)}-${ino.toString(16)}`;
+    return `quorate-lock-${dev.toString(16)}-${ino.toString(16)}`;
   }
+
+  /** False when another socket has the address. */
+  #bind(path: string): Promise<boolean> {
+    return new Promise((resolve, reject) => {
+      const server = createServer((socket) => socket.destroy());
+      // This handler stays attached, because a failed accept does not affect the lock.
+      server.on("error", (error) => (hasCode(error, "EADDRINUSE") ? resolve(false) : reject(error)));
+      // Workers of node:cluster would otherwise share the socket.
+      server.listen({ path, exclusive: true }, () => {
+        this.#server = server.unref();
+        resolve(true);
+      });
+    });
+  }
+
+  /** Without the `flock` program, this is all that another container can see of a running quorate 0.8.0. */
+  async #hasListeningSocket(): Promise<boolean> {
+    for (const name of (await inPool(this.#path, () => fs.promises.readdir(this.#path))).filter(isLockSocket)) {
+      // The directory's own path may be too long for a socket address.
+      if (await isListening(`/proc/self/fd/${this.#descriptor}/${name}`)) return true;
+    }
+    return false;
+  }
+}
+
+function isListening(path: string): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = connect(path, () => {
+      socket.destroy();
+      resolve(true);
+    });
+    // Any other error, such as the full backlog of a stopped process, does not prove that the holder is dead.
+    socket.on("error", (error) => resolve(!hasCode(error, "ECONNREFUSED", "ENOENT", "ENOTSOCK")));
+  });
 }

@@ -18,7 +18,7 @@ import { blocking, diskError, ignoring, inPool } from "./disk-calls.ts";
 import { flushStepBytes, freeStepBytes, isFreedInSteps, isPaced } from "./disk-pacing.ts";
 import { readAsync, type ReadSource } from "./disk-reads.ts";
 import { countFileBytes } from "./file-activity.ts";
-import { isListedAsLocked, openWithFlock, tryFlock } from "./flock.ts";
+import { openWithFlock, tryFlock } from "./flock.ts";
 import { unlessDenied } from "./inherited-owners.ts";
 import { syncThread, type SystemFailure } from "./sync-thread.ts";
 import { filterMayKill } from "./system-call-filter.ts";
@@ -37,8 +37,6 @@ function writev(descriptor: number, sources: readonly Uint8Array[], position: nu
     fs.writev(descriptor, sources, position, (error, count) => (error ? reject(error) : resolve(count)));
   });
 }
-
-let hasWarnedOfMissingFlock = false;
 
 export class NodeFile implements DiskFile {
   readonly path: string;
@@ -157,15 +155,7 @@ export class NodeFile implements DiskFile {
       this.#lockDescriptor ??= await openWithFlock(path);
       return this.#lockDescriptor !== undefined;
     }
-    const result = await tryFlock(path, this.#descriptor);
-    if (result !== "unavailable") return result === "acquired";
-    if (!hasWarnedOfMissingFlock) {
-      hasWarnedOfMissingFlock = true;
-      this.#log.warn("the program flock is missing; the lock excludes quorate programs but not upstream etcd", {
-        path,
-      });
-    }
-    return !(await isListedAsLocked(path, ["FLOCK"]));
+    return tryFlock(path, () => this.#descriptor);
   }
 
   linkStatus(path: string, comparesDevice = false): Promise<LinkStatus> {

@@ -168,23 +168,6 @@ test("a lock excludes other descriptors and processes until its file is closed",
   second.close();
 });
 
-test("without the flock program, an existing lock is still detected", async () => {
-  const path = join(directory, "f");
-  const holder = disk.open(path, "create");
-  expect(await holder.tryLock()).toBe(true);
-  const other = disk.open(path, "create");
-  const searchPath = process.env["PATH"];
-  process.env["PATH"] = directory;
-  try {
-    expect(await other.tryLock()).toBe(false);
-    holder.close();
-    expect(await other.tryLock()).toBe(true);
-  } finally {
-    process.env["PATH"] = searchPath;
-  }
-  other.close();
-});
-
 test("log lines have etcd's fields and time layout", () => {
   const log = createStderrLogger("info", (line) => lines.push(line)).withCaller("a/b.ts");
   log.debug("hidden");

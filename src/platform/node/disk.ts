@@ -2,15 +2,7 @@
 import * as fs from "node:fs";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
-import type {
-  DirectoryLock,
-  DirectoryLockOptions,
-  Disk,
-  DiskFile,
-  FileStatus,
-  OpenMode,
-  VolumeSpace,
-} from "../disk.ts";
+import type { DirectoryLock, Disk, DiskFile, FileStatus, OpenMode, VolumeSpace } from "../disk.ts";
 import type { Logger } from "../logger.ts";
 import { tryLockDirectory } from "./directory-lock.ts";
 import { blocking, diskError, hasCode, ignoring, inPool } from "./disk-calls.ts";
@@ -81,8 +73,8 @@ export class NodeDisk implements Disk {
     return file;
   }
 
-  tryLockDirectory(path: string, options: DirectoryLockOptions = {}): Promise<DirectoryLock | undefined> {
-    return tryLockDirectory(path, options, this.#log);
+  tryLockDirectory(path: string): Promise<DirectoryLock | undefined> {
+    return tryLockDirectory(path);
   }
 
   hasRecordLock(path: string): Promise<boolean> {

@@ -89,7 +89,7 @@ export class DataDirLock implements DatabaseLock {
     const memberDir = join(dataDir, "member");
     const walDir = target.walDir ?? join(memberDir, "wal");
     if (await isWalLocked(disk, walDir)) return undefined;
-    const directory = await RemountableLock.tryAcquire(disk, dataDir, { isReadOnly, mayBeShared: true });
+    const directory = await RemountableLock.tryAcquire(disk, dataDir);
     if (directory === undefined) return undefined;
     const lock = new DataDirLock(new FencedDisk(disk, [memberDir, walDir]), databaseOf(dataDir), directory);
     let isAcquired = false;

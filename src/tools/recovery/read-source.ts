@@ -129,7 +129,7 @@ export async function lockSource(disk: Disk, dataDir: string, walDir: string | u
   if (walDir === undefined || resolve(walDir) === resolve(dataDir) || !disk.exists(walDir))
     return { unlockDatabase, release: () => lock.release() };
   try {
-    const walLock = await disk.tryLockDirectory(walDir, { isReadOnly: true });
+    const walLock = await disk.tryLockDirectory(walDir);
     if (walLock === undefined) throw inUse;
     const release = (): void => {
       walLock.release();

@@ -5,8 +5,8 @@ export const inUse = 4;
 
 /**
  * Shell commands for the current directory, without single quotes or line breaks. They check for the abstract socket of
- * a quorate process (`bindKernelName`), which may lack the `flock` program, and hold the flock(2) locks until the
- * script exits.
+ * a quorate process (`directory-lock.ts`). If the machine has the `flock` program, they also hold the flock(2) locks until
+ * the script exits.
  */
 export const lockScript = [
   'if id=$(stat -c "%d %i" . 2>/dev/null) && grep -qs "@quorate-lock-$(printf %x-%x $id)-" /proc/net/unix 2>/dev/null',

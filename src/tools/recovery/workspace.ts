@@ -3,7 +3,7 @@
  * that a killed one left over.
  */
 import { join } from "node:path";
-import { type DirectoryLock, type Disk, isLockSocket } from "../../platform/disk.ts";
+import { type DirectoryLock, type Disk } from "../../platform/disk.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { tryRemove } from "../../platform/try-remove.ts";
 
@@ -53,7 +53,7 @@ export class Workspace {
     this.#disk.makeDirectory(own);
     this.#lock = await this.#disk.tryLockDirectory(own);
     if (this.#lock === undefined) throw new Error(`another recovery is running in ${own}: wait until it finishes`);
-    for (const name of this.#disk.list(own).filter((name) => !isLockSocket(name))) {
+    for (const name of this.#disk.list(own)) {
       this.#disk.remove(join(own, name), { recursive: true });
     }
   }

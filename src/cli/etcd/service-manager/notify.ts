@@ -23,7 +23,7 @@ const observeEveryMs = 1_000;
 
 let instance: ServiceManager | undefined;
 
-/** The process's singleton. Call it before anything else: see {@link openNotifySocket}. */
+/** The process's singleton. */
 export function serviceManager(): ServiceManager {
   return (instance ??= new ServiceManager(openNotifySocket()));
 }
