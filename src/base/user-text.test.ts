@@ -14,33 +14,30 @@ describe("decodes to the same text in every encoding", () => {
     ["UTF-8 with a BOM", Buffer.from(`\ufeff${text}`)],
     ["UTF-16 LE with a BOM", utf16(`\ufeff${text}`, "le")],
     ["UTF-16 BE with a BOM", utf16(`\ufeff${text}`, "be")],
-    ["UTF-16 LE without a BOM", utf16(text, "le")],
-    ["UTF-16 BE without a BOM", utf16(text, "be")],
     ["CRLF line endings", Buffer.from(text.replaceAll("\n", "\r\n"))],
     ["CR line endings", Buffer.from(text.replaceAll("\n", "\r"))],
   ])("%s", (_, bytes) => {
-    expect(decodeUserText(bytes)).toBe(text);
+    expect(decodeUserText(bytes, "file")).toBe(text);
   });
 
   test("an empty file decodes to an empty string", () => {
-    expect(decodeUserText(new Uint8Array(0))).toBe("");
-    expect(decodeUserText(Buffer.from("\ufeff"))).toBe("");
+    expect(decodeUserText(new Uint8Array(0), "file")).toBe("");
+    expect(decodeUserText(Buffer.from("\ufeff"), "file")).toBe("");
   });
 });
 
-test.each(["\n", "\r\n", "\r"])(
-  "a file in a legacy code page is rejected with the line number, with line ending %j",
-  (end) => {
-    const bytes = Buffer.from(["# gr\u00fcn".replace("\u00fc", "u"), "", "name: m\u00e9", "x: 1"].join(end), "latin1");
-    expect(() => decodeUserText(bytes)).toThrow("line 3 is not UTF-8 (byte 0xE9)");
-  },
-);
+const utf32 = (content: string): Uint8Array =>
+  new Uint8Array(Uint32Array.from(content, (character) => character.charCodeAt(0)).buffer);
 
-test("a file truncated in the middle of a character is rejected", () => {
-  expect(() => decodeUserText(Buffer.from("a: 1\nb: \u00e9").subarray(0, -1))).toThrow(
-    "line 2 is not UTF-8 (byte 0xC3)",
-  );
-  expect(() => decodeUserText(utf16("\ufeffab", "le").subarray(0, -1))).toThrow("truncated");
+test.each<[string, Uint8Array]>([
+  ["Latin-1", Buffer.from(text, "latin1")],
+  ["UTF-16 LE without a BOM", utf16("name: a", "le")],
+  ["UTF-16 BE without a BOM", utf16("name: a", "be")],
+  ["UTF-32 with a BOM", utf32("\ufeffname: a")],
+  ["UTF-8 that ends inside a character", Buffer.from("b: \u00e9").subarray(0, -1)],
+  ["UTF-16 that ends inside a character", utf16("\ufeffab", "le").subarray(0, -1)],
+])("a file in %s is rejected with its name and the remedy", (_, bytes) => {
+  expect(() => decodeUserText(bytes, "/etc/a.yml")).toThrow("/etc/a.yml is not UTF-8 text: save it as UTF-8");
 });
 
 test("a key list ignores comments and the punctuation that spreadsheets add", () => {

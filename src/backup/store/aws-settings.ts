@@ -3,7 +3,7 @@ import { stat } from "node:fs/promises";
 import { homedir } from "node:os";
 import { join } from "node:path";
 import { messageOf } from "../../base/errors.ts";
-import { pemText } from "../../base/user-text.ts";
+import { decodeUserText } from "../../base/user-text.ts";
 import { loadUserBytes } from "../../platform/node/user-file.ts";
 import { type AwsFile, parseAwsFile, type Section, unquote } from "./aws-files.ts";
 import { checkEndpoint, checkRegion, type S3Options } from "./location.ts";
@@ -111,7 +111,8 @@ async function loadFile(kind: "config" | "credentials", given: string): Promise<
     ({ code }: NodeJS.ErrnoException) => code === "EACCES" && given !== "",
   );
   try {
-    return { path, ...parseAwsFile(isFile ? pemText(await loadUserBytes(path, fileBytesMax)) : "", kind) };
+    const text = isFile ? decodeUserText(await loadUserBytes(path, fileBytesMax), path, { fatal: false }) : "";
+    return { path, ...parseAwsFile(text, kind) };
   } catch (error) {
     return { path, ...parseAwsFile("", kind), problem: messageOf(error) };
   }

@@ -23,7 +23,6 @@ test.each<[string, Buffer]>([
   ["UTF-8", Buffer.from(text)],
   ["UTF-8 with a BOM", Buffer.from(`\ufeff${text}`)],
   ["UTF-16 LE with a BOM", Buffer.from(`\ufeff${text}`, "utf16le")],
-  ["UTF-16 LE without a BOM", Buffer.from(text, "utf16le")],
   ["UTF-16 BE with a BOM", Buffer.from(`\ufeff${text}`, "utf16le").swap16()],
   ["text with CR line endings", Buffer.from(text.replaceAll("\n", "\r"))],
 ])("%s yields the same lines for any chunk size", async (_, bytes) => {

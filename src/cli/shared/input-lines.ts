@@ -1,8 +1,8 @@
 /**
- * Reads standard input line by line, from a terminal or a file. The text may be UTF-8 or UTF-16, with or without a
+ * Reads standard input line by line, from a terminal or a file. The text may be UTF-8, or UTF-16 with a
  * byte-order mark. Keys and values may be binary, so invalid bytes in UTF-8 input are preserved (base/escaped-bytes.ts).
  */
-import { detectEncoding } from "../../base/user-text.ts";
+import { encodingOf } from "../../base/user-text.ts";
 import { textOf } from "../../base/escaped-bytes.ts";
 
 /** A line without its newline; `complete` is false for a last line that has no newline. */
@@ -14,8 +14,8 @@ export interface InputLine {
 /** A longer line is an error, which bounds memory. */
 const lineBytesMax = 64 * 1024 * 1024;
 
-/** The bytes needed to detect the encoding. */
-const markBytesMax = 3;
+/** The longest byte-order mark. */
+const utf8Mark = Buffer.from("\ufeff");
 
 const newline = 0x0a;
 
@@ -28,7 +28,7 @@ export async function* inputLines(chunks: AsyncIterable<Uint8Array>): AsyncItera
       continue;
     }
     start = Buffer.concat([start, chunk]);
-    if (start.length < markBytesMax && !start.includes(newline)) continue;
+    if (start.length < utf8Mark.length && !start.includes(newline)) continue;
     reader = createReader(start);
     yield* reader.push(start);
   }
@@ -45,8 +45,9 @@ interface LineReader {
 }
 
 function createReader(start: Uint8Array): LineReader {
-  const { encoding, markBytes } = detectEncoding(start);
-  if (encoding === "utf-8") return new ByteLines(markBytes);
+  const encoding = encodingOf(start);
+  if (encoding === "utf-8")
+    return new ByteLines(utf8Mark.equals(start.subarray(0, utf8Mark.length)) ? utf8Mark.length : 0);
   const decoder = new TextDecoder(encoding);
   const lines = new ByteLines(0);
   return {

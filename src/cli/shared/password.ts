@@ -2,7 +2,7 @@
 import { readSync } from "node:fs";
 import { isatty } from "node:tty";
 import { textOf } from "../../base/escaped-bytes.ts";
-import { decodeUserText, detectEncoding } from "../../base/user-text.ts";
+import { decodeUserText, encodingOf } from "../../base/user-text.ts";
 import { exitBySignal } from "./pid1.ts";
 import type { Terminal } from "./terminal.ts";
 
@@ -31,7 +31,7 @@ export async function askPassword(prompt: string, terminal: Terminal): Promise<s
 /**
  * Reads the next line of standard input, and nothing after it. Empty at EOF.
  *
- * @throws {TextEncodingError} for input in a legacy code page, so that a password is not silently garbled.
+ * @throws {Error} for input in another encoding, so that a password is not silently garbled.
  */
 export function readPasswordLine(): string {
   const bytes: number[] = [];
@@ -39,14 +39,14 @@ export function readPasswordLine(): string {
   let unitBytes = 1;
   while (bytes.length < passwordBytesMax && readSync(0, byte, 0, 1, null) === 1) {
     bytes.push(byte[0]);
-    if (bytes.length === 2 && detectEncoding(Uint8Array.from(bytes)).encoding !== "utf-8") unitBytes = 2;
+    if (bytes.length === 2 && encodingOf(Uint8Array.from(bytes)) !== "utf-8") unitBytes = 2;
     const unit = bytes.length % unitBytes === 0 ? bytes.slice(-unitBytes) : [];
     const isLineEnd = unit.some((each) => each === 0x0a || each === 0x0d) && (unitBytes === 1 || unit.includes(0));
     if (!isLineEnd) continue;
     bytes.length -= unitBytes;
     break;
   }
-  return decodeUserText(Uint8Array.from(bytes));
+  return decodeUserText(Uint8Array.from(bytes), "the password on standard input");
 }
 
 function readFromPipe(prompt: string, terminal: Terminal): string {

@@ -5,7 +5,7 @@
 import { type BigIntStats, closeSync, fstatSync, openSync, readSync, statSync } from "node:fs";
 import { open, stat } from "node:fs/promises";
 import { fileBytesMax, FileTooLargeError } from "../../base/file-limits.ts";
-import { decodeUserText, TextEncodingError } from "../../base/user-text.ts";
+import { decodeUserText } from "../../base/user-text.ts";
 
 const reasons: Readonly<Record<string, string>> = {
   ENOENT: "no such file or directory",
@@ -113,22 +113,13 @@ function readUpTo(path: string, bytesMax: number): Buffer | undefined {
 /**
  * Reads a text file in any supported encoding, with line endings normalized to `\n`.
  *
- * @throws {Error} that names the file: `open PATH: no such file or directory`, `PATH: line 3 is not UTF-8 ...`.
+ * @throws {Error} that names the file: `open PATH: no such file or directory`, `PATH is not UTF-8 text ...`.
  */
 export function readUserText(path: string): string {
-  return decodeFile(path, readUserBytes(path, fileBytesMax.text));
+  return decodeUserText(readUserBytes(path, fileBytesMax.text), path);
 }
 
 /** As {@link readUserText}, in the thread pool. */
 export async function loadUserText(path: string): Promise<string> {
-  return decodeFile(path, await loadUserBytes(path, fileBytesMax.text));
-}
-
-function decodeFile(path: string, bytes: Buffer): string {
-  try {
-    return decodeUserText(bytes);
-  } catch (cause) {
-    if (!(cause instanceof TextEncodingError)) throw cause;
-    throw new Error(`${path}: ${cause.message}`, { cause });
-  }
+  return decodeUserText(await loadUserBytes(path, fileBytesMax.text), path);
 }
