@@ -83,7 +83,7 @@ export function createVerifier(
   const estimateBytes = (): number =>
     childBytes.runtime + Math.min(2 * member.backend.size, childBytes.replayBuffers) + member.store.indexBytes;
   const isNeeded = (name: string): boolean =>
-    /^(AWS_|HOME$|NODE_EXTRA_CA_CERTS$|SSL_CERT_FILE$|(https?|no)_proxy$)/i.test(name);
+    /^(AWS_|HOME$|NODE_EXTRA_CA_CERTS$|SSL_CERT_(FILE|DIR)$|(https?|no)_proxy$)/i.test(name);
   const s3 =
     location.kind === "directory"
       ? []

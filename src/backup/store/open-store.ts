@@ -2,10 +2,10 @@
 import { existsSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { getAsset, isSea } from "node:sea";
-import { rootCertificates } from "node:tls";
 import { fileURLToPath } from "node:url";
 import { compileFunction } from "node:vm";
 import { pemText } from "../../base/user-text.ts";
+import { readSystemRootsAsPem } from "../../platform/node/certificate-files.ts";
 import { loadUserBytes } from "../../platform/node/user-file.ts";
 import { type DirectoryHost, DirectoryStore } from "./directory-store.ts";
 import { formatLocation, type RepositoryLocation } from "./location.ts";
@@ -39,7 +39,8 @@ export async function openStore(
     ...location,
     url,
     isCommand,
-    createAgents: async (caFile) => createAgents(await (caFile === "" ? extendedRoots() : loadCa(caFile))),
+    createAgents: async (caFile) =>
+      createAgents(await (caFile === "" ? readSystemRootsAsPem(process.env["NODE_EXTRA_CA_CERTS"]) : loadCa(caFile))),
     missing: (key) => new MissingObjectError(url, key),
     failure: (...args) => new StoreError(...args),
   });
@@ -49,13 +50,6 @@ async function loadCa(path: string): Promise<string> {
   const text = pemText(await loadUserBytes(path, caBytesMax));
   if (!text.includes("-----BEGIN CERTIFICATE-----")) throw new Error(`${path} holds no PEM certificate`);
   return text;
-}
-
-/** Node's roots and those of SSL_CERT_FILE; undefined without that file. As in Go, an unreadable file is ignored. */
-async function extendedRoots(): Promise<string | undefined> {
-  const load = (variable: string): Promise<string> => loadCa(process.env[variable] ?? "").catch(() => "");
-  const named = await load("SSL_CERT_FILE");
-  return named === "" ? undefined : [...rootCertificates, await load("NODE_EXTRA_CA_CERTS"), named].join("\n");
 }
 
 function loadBundle(): typeof s3 {

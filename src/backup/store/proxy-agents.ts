@@ -35,10 +35,10 @@ const proxyTimeoutMs = 10_000;
 const directTimeoutMs = 3_500;
 const proxyHeadStartMs = 1_000;
 
-/** @param ca - PEM certificates that replace the system's roots, also for an https proxy. */
-export function createAgents(ca: string | undefined): Agents {
+/** @param ca - the trusted certificates as PEM, also for an https proxy. */
+export function createAgents(ca: string | string[]): Agents {
   // Shared, because parsing a bundle takes tens of milliseconds.
-  const trust = ca === undefined ? {} : { secureContext: tls.createSecureContext({ ca }) };
+  const trust = { secureContext: tls.createSecureContext({ ca }) };
   const hasProxy = Object.entries(process.env).some(([name, value]) => /^https?_proxy$/i.test(name) && value !== "");
   return {
     httpAgent: createHttpAgent(trust),

@@ -1,5 +1,5 @@
 import { writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { CertificateAuthority } from "../../../test/support/certificates.ts";
 import { put as putKey, withClient } from "../../../test/support/client.ts";
@@ -230,14 +230,18 @@ test("STS uses the proxy, and a tunnel does not weaken the verification of the s
   });
 });
 
-test("SSL_CERT_FILE adds to the trusted roots, unless a CA file is given", async () => {
-  const { pair, caFile } = await proxied(staticKeys);
-  const { endpoint } = await startMockS3(emptyListing, pair);
-  vi.stubEnv("SSL_CERT_FILE", caFile);
-  expect(await (await openBucket(endpoint)).children("")).toEqual([]);
-  const other = new CertificateAuthority(isolateAws(staticKeys)).cert;
-  await expect((await openBucket(endpoint, { caFile: other })).children("")).rejects.toThrow("certificate");
-});
+test.each(["SSL_CERT_FILE", "SSL_CERT_DIR", "NODE_EXTRA_CA_CERTS"])(
+  "%s is trusted, unless a CA file is given",
+  async (variable) => {
+    const { pair, caFile } = await proxied(staticKeys);
+    const { endpoint } = await startMockS3(emptyListing, pair);
+    await expect((await openBucket(endpoint)).children("")).rejects.toThrow("certificate");
+    vi.stubEnv(variable, variable === "SSL_CERT_DIR" ? dirname(caFile) : caFile);
+    expect(await (await openBucket(endpoint)).children("")).toEqual([]);
+    const other = new CertificateAuthority(isolateAws(staticKeys)).cert;
+    await expect((await openBucket(endpoint, { caFile: other })).children("")).rejects.toThrow("certificate");
+  },
+);
 
 test("a command prints one line for several retries", async () => {
   const home = isolateAws({});

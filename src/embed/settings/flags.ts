@@ -787,7 +787,7 @@ export const flags = {
     "Backups (quorate only)",
     text,
     "",
-    "CA certificates of the S3 server. Empty uses AWS_CA_BUNDLE, the AWS profile, or the public CAs.",
+    "CA certificates of the S3 server. Empty uses AWS_CA_BUNDLE, the AWS profile, or the system's CAs.",
   ),
   "quorate-backup-s3-sse": flag(
     "Backups (quorate only)",

@@ -82,12 +82,29 @@ export function parseAuthorities(file: Buffer, path: string): Certificate[] {
   return blocks.map(({ bytes }) => attempt(() => parseCertificate(bytes)));
 }
 
+/** As {@link readSystemRootBytes}, without the certificates that cannot be parsed. */
+export async function readSystemRoots(extraFile?: string): Promise<Certificate[]> {
+  return (await readSystemRootBytes(extraFile)).flatMap((bytes) => {
+    try {
+      return [parseCertificate(bytes)];
+    } catch (error) {
+      if (error instanceof CertificateError) return [];
+      throw error;
+    }
+  });
+}
+
+/** As {@link readSystemRootBytes}, for OpenSSL. */
+export async function readSystemRootsAsPem(extraFile?: string): Promise<string[]> {
+  return (await readSystemRootBytes(extraFile)).map((bytes) => toPem(bytes));
+}
+
 /**
- * The system's root certificates, located as Go does. Falls back to Node's bundled roots if there are none.
+ * The system's root certificates as DER, located as Go does. Falls back to Node's bundled roots if there are none.
  *
  * @param extraFile - a file with more roots. It is ignored if it is unusable, as Node.js ignores `NODE_EXTRA_CA_CERTS`.
  */
-export async function readSystemRoots(extraFile = ""): Promise<Certificate[]> {
+async function readSystemRootBytes(extraFile = ""): Promise<Uint8Array[]> {
   const { SSL_CERT_FILE: file = "", SSL_CERT_DIR: folders = "" } = process.env;
   const bundle = await firstReadable(file === "" ? systemRootFiles : [file]);
   const others = await Promise.all((folders === "" ? systemRootFolders : folders.split(":")).map(filesIn));
@@ -127,18 +144,11 @@ async function tryRead(path: string): Promise<Buffer | undefined> {
   }
 }
 
-/** The distinct roots in the files. Certificates that cannot be parsed are skipped. */
-function rootsIn(files: readonly Buffer[]): Certificate[] {
+/** The distinct roots in the files. */
+function rootsIn(files: readonly Buffer[]): Uint8Array[] {
   const blocks = files.flatMap(pemBlocks).filter(({ type, headers }) => type === "CERTIFICATE" && headers === "");
   const unique = new Map(blocks.map(({ bytes }) => [Buffer.from(bytes).toString("latin1"), bytes]));
-  return [...unique.values()].flatMap((bytes) => {
-    try {
-      return [parseCertificate(bytes)];
-    } catch (error) {
-      if (error instanceof CertificateError) return [];
-      throw error;
-    }
-  });
+  return [...unique.values()];
 }
 
 /** @throws {NetworkError} `ETLS`. */

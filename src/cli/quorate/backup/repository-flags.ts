@@ -45,7 +45,7 @@ export const s3ConnectionFlags: readonly FlagSpec[] = [
     completes: "file",
     type: "string",
     initial: "",
-    usage: "CA certificates of the S3 server; default: AWS_CA_BUNDLE, the AWS profile, or the public CAs",
+    usage: "CA certificates of the S3 server; default: AWS_CA_BUNDLE, the AWS profile, or the system's CAs",
   },
 ];
 
