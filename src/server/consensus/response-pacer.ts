@@ -11,6 +11,7 @@
  *
  * Applying is not delayed, so reads, watches and small writes do not wait for a large write. See docs/decisions/0021-apply-ahead.md.
  */
+import { clamp } from "../../base/clamp.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import type { ApplyAhead } from "./apply-ahead.ts";
 import type { LogBacklog } from "./log-backlog.ts";
@@ -152,8 +153,4 @@ export class ResponsePacer {
       return false;
     });
   }
-}
-
-function clamp(value: number, min: number, max: number): number {
-  return Math.min(max, Math.max(min, value));
 }

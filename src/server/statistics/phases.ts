@@ -1,4 +1,5 @@
 /** Splits the duration of a request into the stages that it passed. */
+import { clamp } from "../../base/clamp.ts";
 import type { WriteTimeline } from "../contract/write-timeline.ts";
 
 export interface Phases {
@@ -70,8 +71,4 @@ export function readPhases(admittedMs: number, readyMs: number, { startMs, endMs
 export function withMemoryWait(phases: Phases, waitMs: number): Phases {
   const movedMs = Math.min(waitMs, phases.applyMs);
   return { ...phases, queueMs: phases.queueMs + movedMs, applyMs: phases.applyMs - movedMs };
-}
-
-function clamp(value: number, low: number, high: number): number {
-  return Math.min(Math.max(value, low), high);
 }

@@ -8,6 +8,8 @@ import { redactUrls } from "../../base/redact.ts";
 import { ClientError } from "../../client/client-error.ts";
 import type { ClientIdentity, KeyPrefix } from "./types.ts";
 
+export { counted } from "../../base/counted.ts";
+
 const prefixCharactersMax = 200;
 
 /** `alice@10.0.0.7 (grpc-go/1.71.0)` */
@@ -38,10 +40,6 @@ export function printableError(error: unknown): string {
 /** `m1`, `m1 and m2`, `m1, m2 and m3` */
 export function listNames(names: readonly string[]): string {
   return names.length <= 1 ? names.join("") : `${names.slice(0, -1).join(", ")} and ${names[names.length - 1]}`;
-}
-
-export function counted(count: number, noun: string, plural = `${noun}s`): string {
-  return `${Math.round(count).toLocaleString("en-US")} ${Math.round(count) === 1 ? noun : plural}`;
 }
 
 export function percent(share: number): string {

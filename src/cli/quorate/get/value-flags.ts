@@ -28,6 +28,3 @@ export function keyFields(key: Uint8Array): { key: string; keyBase64: string } {
 }
 
 /** `1 key`, `2 keys`. */
-export function counted(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? "" : "s"}`;
-}

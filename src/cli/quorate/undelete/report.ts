@@ -1,9 +1,10 @@
 /** The plan and the outcome of an undelete, as text. */
+import { counted } from "../../../base/counted.ts";
 import type { Deletion } from "../../../tools/undelete/deletions.ts";
 import type { Skipped, SkipReason } from "../../../tools/undelete/plan.ts";
 import { keyBytes } from "../../../tools/undelete/scope.ts";
 import type { Outcome, Proposal } from "../../../tools/undelete/undelete.ts";
-import { counted, shownKey } from "../get/value-flags.ts";
+import { shownKey } from "../get/value-flags.ts";
 
 const listedKeysMax = 20;
 const listedDeletionsMax = 5;

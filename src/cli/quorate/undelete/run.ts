@@ -1,5 +1,6 @@
 /** The steps of `quorate undelete`: choose a revision, plan, confirm, write. */
 import { tmpdir } from "node:os";
+import { counted } from "../../../base/counted.ts";
 import { messageOf } from "../../../base/errors.ts";
 import { parseUserTime } from "../../../base/user-time.ts";
 import type { Client } from "../../../client/tools/client.ts";
@@ -24,7 +25,7 @@ import type { Invocation } from "../../shared/command.ts";
 import { badArguments } from "../../shared/failure.ts";
 import { temporaryFilesIn } from "../../shared/snapshot-database.ts";
 import type { Terminal } from "../../shared/terminal.ts";
-import { counted, wantsJson } from "../get/value-flags.ts";
+import { wantsJson } from "../get/value-flags.ts";
 import { withArchive } from "../history/archive.ts";
 import { reportJson } from "./report-json.ts";
 import { outcomeText, oversizedError, planText } from "./report.ts";

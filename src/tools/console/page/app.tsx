@@ -1,12 +1,12 @@
 /** The frame around the screens: navigation, connection, theme and keyboard shortcuts. */
 import { useEffect, useRef, useState } from "preact/hooks";
+import { counted } from "../../../base/counted.ts";
 import type { Session } from "../api.ts";
 import { AccessScreen } from "./access/access-screen.tsx";
 import { call } from "./client.ts";
 import { Badge, IconButton } from "./components/controls.tsx";
 import { Dialog } from "./components/dialog.tsx";
 import { Loaded } from "./components/states.tsx";
-import { counted } from "./format.ts";
 import { KeysScreen } from "./keys/keys-screen.tsx";
 import { LoadScreen } from "./load/load-screen.tsx";
 import { OverviewScreen } from "./overview/overview-screen.tsx";

@@ -10,10 +10,6 @@ export function count(value: number | undefined): string {
   return value === undefined ? unknown : wholeNumber.format(value);
 }
 
-export function counted(value: number, noun: string): string {
-  return `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
-}
-
 export function rate(perSecond: number): string {
   if (perSecond > 0 && perSecond < 0.01) return "<0.01";
   return roundedNumber.format(perSecond < 1 ? Math.round(perSecond * 100) / 100 : perSecond);

@@ -1,4 +1,5 @@
 /** The methods of the console's API: each validates its parameters and calls the code that does the work. */
+import { clamp } from "../../../base/clamp.ts";
 import type { Inspector } from "../../diagnosis/inspector.ts";
 import { limitsDifferences, limitsOfMembers } from "../../diagnosis/prefix-quotas.ts";
 import type { Shell } from "../../diagnosis/shell.ts";
@@ -48,7 +49,8 @@ export function createHandlers({ connection, inspector, shell, allowsWrites }: B
     member: async (p) => memberDetail(p.text("id"), await inspector.observe()),
     users: reading((reader, p) => listUsers(reader, p.text("from", ""), user)),
     roles: reading((reader, p) => listRoles(reader, p.text("from", ""), user)),
-    metrics: (p) => inspector.metrics({ windowSeconds: clamp(p.count("seconds", windowSecondsMax), windowSecondsMax) }),
+    metrics: (p) =>
+      inspector.metrics({ windowSeconds: clamp(p.count("seconds", windowSecondsMax), 1, windowSecondsMax) }),
     heat: () => inspector.heatMap(),
     backups: async () => {
       const { at, members } = await inspector.observe();
@@ -59,7 +61,7 @@ export function createHandlers({ connection, inspector, shell, allowsWrites }: B
     },
     load: (p) =>
       inspector.load({
-        windowSeconds: clamp(p.count("windowSeconds"), windowSecondsMax),
+        windowSeconds: clamp(p.count("windowSeconds"), 1, windowSecondsMax),
         order: p.choice("order", ["time", "requests", "bytes", "errors"]),
         limit: loadRows,
       }),
@@ -68,7 +70,7 @@ export function createHandlers({ connection, inspector, shell, allowsWrites }: B
       return { members: members.map(spaceOf), limitsDifferences: limitsDifferences(limitsOfMembers(members)) };
     },
     list: reading((reader, p) => {
-      const limit = clamp(p.count("limit", entriesMax), entriesMax);
+      const limit = clamp(p.count("limit", entriesMax), 1, entriesMax);
       const request = {
         prefix: p.bytes("prefix", ""),
         contains: p.text("contains", ""),
@@ -111,10 +113,6 @@ export function createSnapshotHandlers(file: MemberSpace): Map<string, Handler> 
 
 function rejectWrite(): Promise<never> {
   return Promise.reject(new ApiError("rejected", "The console is read-only. Start it with --allow-writes."));
-}
-
-function clamp(value: number, max: number): number {
-  return Math.min(Math.max(value, 1), max);
 }
 
 function viewOptions(p: Parameters): ViewOptions {

@@ -1,11 +1,11 @@
 /** The Access screen: users and roles with their key ranges. Each request is a Raft entry, so it does not refresh automatically. */
 import { useState } from "preact/hooks";
+import { counted } from "../../../../base/counted.ts";
 import type { AccountPage, PermittedRange, Role, User } from "../../api.ts";
 import { call } from "../client.ts";
 import { Card, Choice } from "../components/controls.tsx";
 import { Loaded, Notice } from "../components/states.tsx";
 import { type Column, Table } from "../components/table.tsx";
-import { counted } from "../format.ts";
 import { Pager, usePages } from "../keys/list.tsx";
 import { useQuery } from "../query.ts";
 import { keyLink, link, prefixLink } from "../route.ts";

@@ -1,9 +1,9 @@
 /** Values and diffs with line numbers. Highlighting only wraps text in elements; nothing is parsed as markup. */
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
+import { counted } from "../../../../base/counted.ts";
 import type { Diff, Value } from "../../api.ts";
 import { Notice } from "../components/states.tsx";
-import { counted } from "../format.ts";
 
 const linesPerStep = 2_000;
 const highlightedCharactersMax = 1_000;

@@ -1,12 +1,13 @@
 /** The keys under a prefix that were deleted since the last compaction, and the commands that restore them. It searches once. */
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
+import { counted } from "../../../../base/counted.ts";
 import type { ByteString, DeletedKey, DeletedKeys as Page } from "../../api.ts";
 import { call } from "../client.ts";
 import { Command } from "../components/controls.tsx";
 import { Icon } from "../components/icon.tsx";
 import { Loaded, Notice, State } from "../components/states.tsx";
-import { counted, fromUtf8, utf8 } from "../format.ts";
+import { fromUtf8, utf8 } from "../format.ts";
 import { useQuery } from "../query.ts";
 import { keyLink, link } from "../route.ts";
 import { ValueView } from "./key-detail.tsx";

@@ -1,9 +1,10 @@
 /** One folder of the key tree, with its path and a search field. */
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { counted } from "../../../../base/counted.ts";
 import type { ByteString, Entry, Name } from "../../api.ts";
 import { Icon } from "../components/icon.tsx";
 import { Loaded, Loading, Notice, State } from "../components/states.tsx";
-import { count, counted, utf8 } from "../format.ts";
+import { count, utf8 } from "../format.ts";
 import { folderOf, link, prefixLink } from "../route.ts";
 import { type Item, List, Pager, usePages } from "./list.tsx";
 import { type Freshness, type Page, useListing } from "./listing.ts";

@@ -1,10 +1,11 @@
 /** The cluster's leases, and the keys of one lease. */
+import { counted } from "../../../../base/counted.ts";
 import type { Lease } from "../../api.ts";
 import { call } from "../client.ts";
 import { Bar } from "../components/controls.tsx";
 import { Icon } from "../components/icon.tsx";
 import { Loaded, State } from "../components/states.tsx";
-import { counted, duration } from "../format.ts";
+import { duration } from "../format.ts";
 import { pause, useQuery } from "../query.ts";
 import { keyLink, link } from "../route.ts";
 import { List, Pager, usePages } from "./list.tsx";

@@ -1,10 +1,11 @@
 /** Traffic by prefix and minute. A row opens its keys. */
 import { useState } from "preact/hooks";
+import { counted } from "../../../../base/counted.ts";
 import type { PrefixHeatMap } from "../../../diagnosis/types.ts";
 import { call } from "../client.ts";
 import { Card, Choice } from "../components/controls.tsx";
 import { Loaded } from "../components/states.tsx";
-import { clockTime, counted, size } from "../format.ts";
+import { clockTime, size } from "../format.ts";
 import { useQuery } from "../query.ts";
 import { prefixLink } from "../route.ts";
 import { linkOf } from "./cells.tsx";

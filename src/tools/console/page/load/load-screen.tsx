@@ -1,11 +1,12 @@
 /** The Load screen: traffic by client, prefix and method, slow requests and watchers. */
 import { useState } from "preact/hooks";
+import { counted } from "../../../../base/counted.ts";
 import type { LoadOrder, LoadReport, LoadRow, SlowRequest, WatcherGroup } from "../../../diagnosis/types.ts";
 import { call } from "../client.ts";
 import { Badge, Bar, Card, Choice, Figures, Legend } from "../components/controls.tsx";
 import { Limitations, Loaded, State } from "../components/states.tsx";
 import { type Column, Table } from "../components/table.tsx";
-import { clockTime, count, counted, duration, latency, percent, rate, size, unknown } from "../format.ts";
+import { clockTime, count, duration, latency, percent, rate, size, unknown } from "../format.ts";
 import { useQuery } from "../query.ts";
 import { ClientName, PrefixName } from "./cells.tsx";
 import { HeatMap } from "./heat-map.tsx";

@@ -1,11 +1,12 @@
 /** The Overview screen: findings first, then members, the timeline, charts and backups. */
+import { counted } from "../../../../base/counted.ts";
 import type { Diagnosis, MemberSummary } from "../../../diagnosis/types.ts";
 import { call } from "../client.ts";
 import { Card } from "../components/controls.tsx";
 import { Icon } from "../components/icon.tsx";
 import { Limitations, Loaded, toneIcons } from "../components/states.tsx";
 import { type Column, Table } from "../components/table.tsx";
-import { clockTime, cores, count, counted, duration } from "../format.ts";
+import { clockTime, cores, count, duration } from "../format.ts";
 import { useQuery } from "../query.ts";
 import { link } from "../route.ts";
 import { Backups } from "./backups.tsx";

@@ -3,12 +3,13 @@
  * refresh automatically.
  */
 import { useState } from "preact/hooks";
+import { counted } from "../../../../base/counted.ts";
 import type { Space, SpacePart } from "../../api.ts";
 import { call } from "../client.ts";
 import { Bar, Card, Command, Figures, Legend } from "../components/controls.tsx";
 import { Loaded, Notice, State } from "../components/states.tsx";
 import { type Column, Table } from "../components/table.tsx";
-import { clockTime, count, counted, growth, percent, size } from "../format.ts";
+import { clockTime, count, growth, percent, size } from "../format.ts";
 import { useQuery } from "../query.ts";
 import { LimitsDifferences, Quotas } from "./quotas.tsx";
 import { bytesOf, partLink, partName, Treemap } from "./treemap.tsx";

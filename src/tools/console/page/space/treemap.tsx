@@ -1,8 +1,9 @@
 /** One tile per prefix, sized by bytes and divided into live data and history. A tile opens its keys. */
 import { hierarchy, treemap, treemapSquarify } from "d3-hierarchy";
+import { counted } from "../../../../base/counted.ts";
 import type { Space, SpacePart, SpaceUsage } from "../../api.ts";
 import { useWidth } from "../components/width.ts";
-import { counted, percent, size } from "../format.ts";
+import { percent, size } from "../format.ts";
 import { keyLink, prefixLink } from "../route.ts";
 
 const height = 360;
