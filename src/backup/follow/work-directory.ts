@@ -1,6 +1,6 @@
 /** The follower's own files: the replica, and the unencrypted copies of a base. None is begun without the space for it. */
 import { join } from "node:path";
-import { digestSize } from "../../offline/inspect/snapshot-digest.ts";
+import { digestSize } from "../../wire/snapshot-digest.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { sleep } from "../../platform/sleep.ts";
 import type { Entry } from "../../wire/raft/types.ts";

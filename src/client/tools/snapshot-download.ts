@@ -9,11 +9,9 @@ import type { Logger } from "../../platform/logger.ts";
 import { Writeback } from "../../platform/writeback.ts";
 import { statusText } from "../../wire/errors.ts";
 import type { SnapshotResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
+import { digestSize, hasDigest } from "../../wire/snapshot-digest.ts";
 import { StallDetector, stallSecondsMax } from "./stall-detector.ts";
 
-/** The stream is the database, a multiple of 512 bytes, followed by its SHA-256. */
-const digestBytes = 32;
-const blockBytes = 512;
 /** A blob has 32 KiB, and handing a write to the thread pool costs more than writing that much. */
 const writeBytes = 512 << 10;
 
@@ -67,16 +65,16 @@ export async function downloadSnapshot(
       onProgress({ done: size, total });
     }
     // The last 32 bytes are the digest itself, so they are held back from the hash until more data arrives.
-    const isShort = response.blob.length < digestBytes;
+    const isShort = response.blob.length < digestSize;
     if (!isShort) hash.update(tail);
     const bytes = isShort ? Buffer.concat([tail, response.blob]) : response.blob;
-    const hashed = Math.max(0, bytes.length - digestBytes);
+    const hashed = Math.max(0, bytes.length - digestSize);
     hash.update(bytes.subarray(0, hashed));
     tail = bytes.subarray(hashed);
   }
   onProgress?.({ done: size, total: size });
   clientLog.info("completed snapshot read; closing");
-  if (size % blockBytes !== digestBytes) throw new Error(`sha256 checksum not found [bytes: ${size}]`);
+  if (!hasDigest(size)) throw new Error(`sha256 checksum not found [bytes: ${size}]`);
   const digest = hash.digest();
   if (!digest.equals(tail)) {
     throw new Error(`expected sha256 [${[...tail].join(" ")}], got [${[...digest].join(" ")}]`);

@@ -5,7 +5,7 @@ import { equalBytes } from "../../base/bytes.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
 import { describeFailure, describingFailure } from "../../platform/file-error.ts";
 import { Writeback } from "../../platform/writeback.ts";
-import { digestSize, hasDigest } from "../inspect/snapshot-digest.ts";
+import { digestSize, hasDigest } from "../../wire/snapshot-digest.ts";
 import { formatOfFile, type GivenFile } from "../unpack/file-format.ts";
 
 const chunkSize = 4 << 20;

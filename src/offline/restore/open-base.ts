@@ -13,7 +13,7 @@ import { messageOf } from "../../base/errors.ts";
 import { type Disk, DiskError } from "../../platform/disk.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { formatOfPath, type GivenFile, UnpackError } from "../unpack/file-format.ts";
-import { digestSize, hasDigest } from "../inspect/snapshot-digest.ts";
+import { digestSize, hasDigest } from "../../wire/snapshot-digest.ts";
 import { Replay, type ReplayOptions } from "./replay.ts";
 
 export interface OpenBaseOptions extends ReplayOptions {

@@ -4,7 +4,7 @@ import type { Steps } from "../../base/steps.ts";
 import type { KeyUsage } from "../../mvcc/usage/top-keys.ts";
 import type { PrefixUsage } from "../../mvcc/usage/usage.ts";
 import { type FileUsage, fileUsage } from "../../offline/inspect/file-usage.ts";
-import { digestSize, hasDigest } from "../../offline/inspect/snapshot-digest.ts";
+import { digestSize, hasDigest } from "../../wire/snapshot-digest.ts";
 import type { TemporaryFiles } from "../../offline/inspect/temporary-files.ts";
 import { kubernetesRule } from "../../server/usage/main-prefix.ts";
 import { rowsOf } from "../../server/usage/rows-message.ts";

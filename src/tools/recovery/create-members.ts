@@ -16,7 +16,7 @@ import { Backend } from "../../storage/backend/backend.ts";
 import { buckets } from "../../storage/backend/bucket.ts";
 import { writeConfState } from "../../storage/backend/schema.ts";
 import type { Entry } from "../../wire/raft/types.ts";
-import { hasDigest, digestSize } from "../../offline/inspect/snapshot-digest.ts";
+import { hasDigest, digestSize } from "../../wire/snapshot-digest.ts";
 import { type NewCluster, newCluster } from "../../offline/restore/new-cluster.ts";
 import { addMembers, bumpRevision, clearBucket, trimMembers, writeWal } from "../../offline/restore/new-member.ts";
 import { installWal, stagedWalDir } from "./dedicated-wal.ts";

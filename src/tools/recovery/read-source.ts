@@ -22,7 +22,7 @@ import { type WalPosition, type WalSalvage, salvageWal } from "../../storage/wal
 import { walExists } from "../../storage/wal/segment.ts";
 import { Metadata } from "../../wire/gen/etcdserverpb/etcdserver.ts";
 import { inTransaction, pairsOf } from "../../offline/inspect/database.ts";
-import { digestSize, hasDigest } from "../../offline/inspect/snapshot-digest.ts";
+import { digestSize, hasDigest } from "../../wire/snapshot-digest.ts";
 import type { DatabaseInfo, Source } from "./source.ts";
 
 /** The paths of a member's files. */
