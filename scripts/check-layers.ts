@@ -181,7 +181,7 @@ const allowed: Record<string, string[]> = {
   discovery: ["base", "platform", "wire", "http1", "membership", "peer", "client"],
   proxy: [...protocols, "http1", "client", "discovery", "http-api"],
   backup: [...protocols, "http1", "peer", ...formats, ...replicated, "server", ...serverModules],
-  "backup/follow": [...member, "client", ...serverModules, "backup", "offline/inspect"],
+  "backup/follow": [...member, "client", ...serverModules, "backup"],
   repair: [...member, "client", "server", ...serverModules],
   "auto-join": [...member, "client", ...serverModules, "backup", "repair", "offline/restore"],
   "offline/inspect": ["base", "platform", "wire", ...formats, "mvcc"],
@@ -256,6 +256,15 @@ function layerOf(file: string): string {
   const parts = file.split("/");
   const prefixes = parts.map((_, index) => parts.slice(0, index + 1).join("/"));
   return prefixes.findLast((prefix) => prefix in allowed) ?? parts[0];
+}
+
+// `allowed` may only narrow the table of ARCHITECTURE.md, whose first row is the highest layer.
+const rows = readFileSync(join(root, "ARCHITECTURE.md"), "utf8").match(/^\| `src\/[^|]*/gm) ?? [];
+const rowOf = (layer: string) => rows.findIndex((row) => row.includes(`\`src/${layer.split("/")[0]}/\``));
+for (const [layer, targets] of Object.entries(allowed)) {
+  if (rowOf(layer) < 0) problems.push(`ARCHITECTURE.md has no row for ${layer}`);
+  for (const target of targets.filter((each) => rowOf(each) < rowOf(layer)))
+    problems.push(`${layer} is allowed to import ${target}, which is in a higher row of ARCHITECTURE.md`);
 }
 
 const isTest = (file: string) => /\.test\.tsx?$/.test(file);

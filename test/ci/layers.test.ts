@@ -49,6 +49,7 @@ const rejected: readonly Case[] = [
   ["raft", 'type Store = import("../mvcc/store.ts").Store;'],
   ["raft", 'import "./raft.test.ts";'],
   ["raft", 'import "../../test/support/member.ts";'],
+  ["backup/follow", 'import "../../offline/inspect/live-rows.ts";'],
   ["undeclared", "export {};"],
 ];
 
