@@ -1,11 +1,11 @@
 /**
  * Decides how long a leader keeps its WAL for one follower.
  *
- *     snapshot transfer ──► installation ──► catch-up ──► released
- *     any lag               any lag, for a limited time; then no more than the highest so far
+ *     transfer ──► installation ──────────────► catch-up ───────────────────► replication ──► released
+ *     any lag      any lag, for a limited time  at most the highest so far
  *
- * Catching up has no time limit, so a follower that is faster than the writes finishes, however small its margin. Any other
- * follower, and a receiver that has caught up once, may lag only as far as replay-limit.ts allows.
+ * Catching up has no time limit, so a follower that is faster than the writes finishes, however small its margin. A follower
+ * without a snapshot begins in replication, where it may lag only as far as replay-limit.ts allows.
  */
 import { connectionTimeoutMs } from "../../../http1/limits.ts";
 import { databaseScanMs } from "../../../peer/limits.ts";
@@ -38,22 +38,34 @@ export interface HoldFacts {
   readonly receivedBytes: number;
 }
 
+/** When a transfer was last seen in flight, and the last index then. */
+interface Transfer {
+  readonly atMs: number;
+  readonly index: number;
+}
+
+/** In each phase before replication, `lagBytesMax` is the highest lag that was seen until the end of the installation. */
+type Phase =
+  | {
+      readonly name: "transfer" | "installation";
+      readonly transfer: Transfer;
+      readonly lagBytesMax: number;
+      /** When the time for the installation ends. */
+      readonly deadlineMs: number;
+    }
+  | { readonly name: "catch-up"; readonly transfer: Transfer; readonly lagBytesMax: number }
+  | { readonly name: "replication"; readonly keptUntilMs: number };
+
 export class Hold {
   /** The follower needs the entries after this index. */
   index: number;
   /** Whether the follower had sent something shortly before the last check. */
   isResponding = true;
-  /** Whether the follower has not caught up since its snapshot. */
-  #isReceiver: boolean;
+  #phase: Phase;
   readonly #lagEntries: number;
   readonly #beganMs: number;
-  /** When a transfer was last seen in flight, and the last index then. Undefined for a follower that only lags. */
-  #transfer: { readonly atMs: number; readonly index: number } | undefined;
-  /** When the time for the installation ends. */
-  #deadlineMs = -Infinity;
   #heard = { bytes: -1, atMs: 0 };
   #advancedAtMs = -Infinity;
-  #peakLagBytes = 0;
   /** The follower's first position and the ends of the log at earlier checks, from the last one that the follower has reached. */
   readonly #ends: LogEnd[];
 
@@ -63,10 +75,11 @@ export class Hold {
    */
   constructor(start: LogEnd, end: LogEnd, hasSnapshot: boolean, nowMs: number, lagEntries: number) {
     this.index = start.index;
-    this.#isReceiver = hasSnapshot;
     this.#lagEntries = lagEntries;
     this.#beganMs = nowMs;
-    this.#transfer = hasSnapshot ? { atMs: nowMs, index: end.index } : undefined;
+    this.#phase = hasSnapshot
+      ? { name: "transfer", transfer: { atMs: nowMs, index: end.index }, lagBytesMax: 0, deadlineMs: nowMs }
+      : { name: "replication", keptUntilMs: nowMs };
     this.#ends = [start];
     this.#advance(start.index, end);
   }
@@ -87,22 +100,22 @@ export class Hold {
     const isSending = progress.state === "snapshot";
     if (progress.match > this.index) this.#advancedAtMs = nowMs;
     this.#advance(progress.match, end);
-    if (isSending) this.#transfer = { atMs: nowMs, index: end.index };
     if (isSending || receivedBytes !== this.#heard.bytes) this.#heard = { bytes: receivedBytes, atMs: nowMs };
     const silentMs = nowMs - this.#heard.atMs;
     this.isResponding = silentMs < connectionTimeoutMs;
-    this.#extendDeadline(facts);
-    if (nowMs <= this.#deadlineMs) this.#peakLagBytes = Math.max(this.#peakLagBytes, this.lagBytes);
+    const phase = (this.#phase = this.#nextPhase(facts));
     // During a transfer, the rejection of an earlier probe may lower `next`, which has no effect.
     if (!isSending && progress.next <= this.index) return "not-installed";
     if (!isSending && progress.match >= Math.max(previousEnd.index, firstIndex - 1)) {
-      this.#isReceiver = false;
-      return nowMs - (this.#transfer?.atMs ?? -Infinity) < GRACE_MS ? undefined : "caught-up";
+      const keptUntilMs = phase.name === "replication" ? phase.keptUntilMs : phase.transfer.atMs + GRACE_MS;
+      this.#phase = { name: "replication", keptUntilMs };
+      return nowMs < keptUntilMs ? undefined : "caught-up";
     }
     if (silentMs >= GRACE_MS + SCANS_PER_START * databaseScanMs(databaseBytes)) return "no-response";
     const isKeptByEtcd = nowMs - this.#advancedAtMs < connectionTimeoutMs && end.index - this.index <= this.#lagEntries;
-    if (this.lagBytes <= replayBytesMax({ isReceiver: this.#isReceiver, isKeptByEtcd })) return undefined;
-    if (this.#isReceiver ? this.lagBytes <= this.#peakLagBytes : progress.next >= firstIndex) return undefined;
+    const isReceiver = phase.name !== "replication";
+    if (this.lagBytes <= replayBytesMax({ isReceiver, isKeptByEtcd })) return undefined;
+    if (isReceiver ? this.lagBytes <= phase.lagBytesMax : progress.next >= firstIndex) return undefined;
     return this.isResponding ? "too-slow" : "no-response";
   }
 
@@ -113,13 +126,20 @@ export class Hold {
     while (ends.length > 1 && ends[1].index <= this.index) ends.shift();
   }
 
-  #extendDeadline({ nowMs, progress, end, databaseBytes }: HoldFacts): void {
-    if (this.#transfer === undefined) return;
-    const { atMs, index } = this.#transfer;
+  /** The installation resumes if its deadline moves, as when the database grows. */
+  #nextPhase({ nowMs, progress, end, databaseBytes }: HoldFacts): Phase {
+    const phase = this.#phase;
+    // Another snapshot gets a new hold.
+    if (phase.name === "replication") return phase;
+    const isSending = progress.state === "snapshot";
+    const transfer = isSending ? { atMs: nowMs, index: end.index } : phase.transfer;
     // A transfer that took longer than a scan shows that the follower's disk may be that slow.
-    const scanMs = Math.max(databaseScanMs(databaseBytes), atMs - this.#beganMs);
-    const isInstalling = progress.match < index && end.index - this.index <= this.#lagEntries;
-    const installedMs = Math.max(atMs + SCANS_PER_START * scanMs, isInstalling ? nowMs : 0);
-    this.#deadlineMs = Math.max(this.#deadlineMs, installedMs + GRACE_MS);
+    const scanMs = Math.max(databaseScanMs(databaseBytes), transfer.atMs - this.#beganMs);
+    const isInstalling = progress.match < transfer.index && end.index - this.index <= this.#lagEntries;
+    const installedMs = Math.max(transfer.atMs + SCANS_PER_START * scanMs, isInstalling ? nowMs : 0);
+    const deadlineMs = Math.max(phase.name === "catch-up" ? 0 : phase.deadlineMs, installedMs + GRACE_MS);
+    if (nowMs > deadlineMs) return { name: "catch-up", transfer, lagBytesMax: phase.lagBytesMax };
+    const lagBytesMax = Math.max(phase.lagBytesMax, this.lagBytes);
+    return { name: isSending ? "transfer" : "installation", transfer, lagBytesMax, deadlineMs };
   }
 }

@@ -30,6 +30,8 @@ const CHECK_MS = 1_000;
 const CHUNK_BYTES = 1 << 20;
 const BATCH_BYTES_MAX = 4 << 20;
 
+const noFollowers: ReadonlyMap<bigint, Follower> = new Map();
+
 export interface WalCatchUpParts {
   readonly base: MemberContext;
   readonly backend: ReplayFacts["database"];
@@ -64,8 +66,8 @@ export class WalCatchUp implements CompactedLog {
   spaceOf: (id: bigint) => ReplayFacts["report"] = () => undefined;
   readonly #parts: WalCatchUpParts;
   readonly #log: Logger;
-  readonly #byId = new Map<bigint, Follower>();
-  #term = 0;
+  /** Read it through {@link #followers}. */
+  #leadership = { term: 0, followers: new Map<bigint, Follower>() };
   #keptBytes = 0;
   #isCheckDue = false;
 
@@ -119,7 +121,7 @@ export class WalCatchUp implements CompactedLog {
   }
 
   snapshotRequested(id: bigint, index: number): void {
-    const follower = this.#follower(id);
+    const follower = this.#getOrAdd(id);
     if (follower.snapshots++ > 0) {
       const cause = follower.released ?? "not-installed";
       // A failed transfer is repeated after a heartbeat, and has its own warning.
@@ -142,11 +144,9 @@ export class WalCatchUp implements CompactedLog {
   }
 
   /** Nothing outlasts this member's leadership. */
-  get #followers(): Map<bigint, Follower> {
+  get #followers(): ReadonlyMap<bigint, Follower> {
     const { node } = this.#parts.base.consensus;
-    if (!node.isLeader || node.term !== this.#term) this.#byId.clear();
-    this.#term = node.term;
-    return this.#byId;
+    return node.isLeader && node.term === this.#leadership.term ? this.#leadership.followers : noFollowers;
   }
 
   get #isShortOfSpace(): boolean {
@@ -174,14 +174,16 @@ export class WalCatchUp implements CompactedLog {
     );
   }
 
-  #follower(id: bigint): Follower {
+  #getOrAdd(id: bigint): Follower {
     const follower = this.#followers.get(id) ?? {
       snapshots: 0,
       cause: undefined,
       released: undefined,
       held: undefined,
     };
-    this.#followers.set(id, follower);
+    const { node } = this.#parts.base.consensus;
+    if (node.term !== this.#leadership.term) this.#leadership = { term: node.term, followers: new Map() };
+    if (node.isLeader) this.#leadership.followers.set(id, follower);
     return follower;
   }
 
@@ -189,7 +191,7 @@ export class WalCatchUp implements CompactedLog {
   #hold(id: bigint, index: number, hasSnapshot: boolean): void {
     const { config, platform, bootstrapped, consensus } = this.#parts.base;
     const { raftLogBytes, heldRaftLogBytes } = config.memory;
-    const follower = this.#follower(id);
+    const follower = this.#getOrAdd(id);
     const end = this.#end;
     const start = { index, bytes: end.bytes - bootstrapped.storage.bytesAfter(index) };
     const hold = new Hold(start, end, hasSnapshot, platform.clock.monotonic(), config.snapshotCatchUpEntries);
@@ -232,9 +234,10 @@ export class WalCatchUp implements CompactedLog {
     this.#parts.base.lifecycle.after(CHECK_MS, () => {
       this.#isCheckDue = false;
       const { progress } = this.#parts.base.consensus.node.status();
-      for (const [id, follower] of this.#followers) {
-        const current = progress.get(id);
-        if (current === undefined || this.#hasCaughtUp(follower, current)) this.#followers.delete(id);
+      const { followers } = this.#leadership;
+      for (const [id, follower] of followers) {
+        const current = this.#followers.has(id) ? progress.get(id) : undefined;
+        if (current === undefined || this.#hasCaughtUp(follower, current)) followers.delete(id);
       }
       if (this.#isShortOfSpace) this.onPurgeNeeded();
       else if (this.#keptBytes > 0) void this.#parts.volume.poll();
