@@ -1,8 +1,9 @@
 /** `completion SHELL` prints a shell script, which gets its candidates from the program's hidden `__complete` command. */
 import { findCommand, flagsOf, shownCommands, type Command, type Invocation, type Program } from "./command.ts";
+import { completionScripts } from "./completion-scripts.ts";
 import type { FlagSpec } from "./flags.ts";
 
-const shells = ["bash", "zsh", "fish", "powershell"];
+const shells = Object.keys(completionScripts);
 
 export function createCompletionCommand(name: string): Command {
   return {
@@ -16,7 +17,7 @@ export function createCompletionCommand(name: string): Command {
       return shells.includes(args[0]) ? undefined : `invalid argument ${JSON.stringify(args[0])} for "${path}"`;
     },
     run({ args, terminal }) {
-      terminal.output.write(scripts[args[0]](name));
+      terminal.output.write(completionScripts[args[0]](name));
     },
   };
 }
@@ -75,58 +76,6 @@ export function flagAwaitingValue(flags: readonly FlagSpec[], previous: string, 
       type !== "bool" && (previous === `--${name}` || (shorthand !== undefined && previous === `-${shorthand}`)),
   );
 }
-
-const scripts: Readonly<Record<string, (name: string) => string>> = {
-  bash: (name) => `# bash completion for ${name.padEnd(36)}-*- shell-script -*-
-__start_${name}() {
-  local line program words
-  COMPREPLY=()
-  # Not COMP_WORDS: bash splits --flag=host:port there.
-  read -ra words <<< "\${COMP_LINE:0:COMP_POINT}"
-  [[ "\${COMP_LINE:0:COMP_POINT}" == *[[:space:]] ]] && words+=("")
-  # An alias cannot be executed.
-  program=$(type -P "\${words[0]}") || program=${name}
-  while IFS= read -r line; do
-    case "$line" in
-      :0) ;;
-      :*) compopt +o default 2>/dev/null ;;
-      *) COMPREPLY+=("\${line%%$'\\t'*}") ;;
-    esac
-  done < <("$program" __complete -- "\${words[@]:1}" 2>/dev/null)
-}
-complete -o default -F __start_${name} ${name}
-`,
-  zsh: (name) => `#compdef ${name}
-compdef _${name} ${name}
-_${name}() {
-  local -a candidates
-  local line
-  while IFS= read -r line; do
-    [[ $line == :* ]] || candidates+=("\${\${line%%$'\\t'*}//:/\\\\:}:\${line#*$'\\t'}")
-  done < <("\${words[1]}" __complete -- "\${(@)words[2,CURRENT]}" 2>/dev/null)
-  (( \${#candidates} )) && _describe '${name}' candidates || _files
-}
-[ "\${funcstack[1]}" = "_${name}" ] && _${name}
-`,
-  fish: (name) => `# fish completion for ${name}
-function __${name}_complete
-  set -l words (commandline -opc) (commandline -ct)
-  $words[1] __complete -- $words[2..-1] 2>/dev/null | string match -v -r '^:'
-end
-complete -c ${name} -a '(__${name}_complete)'
-`,
-  powershell: (name) => `# powershell completion for ${name}
-Register-ArgumentCompleter -Native -CommandName '${name}' -ScriptBlock {
-  param($wordToComplete, $commandAst, $cursorPosition)
-  $words = @($commandAst.CommandElements | Select-Object -Skip 1 | ForEach-Object { "$_" })
-  if ($wordToComplete -eq '') { $words += '' }
-  & ${name} __complete -- @words 2>$null | Where-Object { $_ -notlike ':*' } | ForEach-Object {
-    $word, $text = $_ -split "\`t", 2
-    [System.Management.Automation.CompletionResult]::new($word, $word, 'ParameterValue', $text)
-  }
-}
-`,
-};
 
 function description(name: string): string {
   return `To load completions:

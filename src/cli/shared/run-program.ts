@@ -39,7 +39,8 @@ export async function runCommandLine(program: Program, args: readonly string[], 
     }
     const describes = args[0] === "__complete";
     if (!describes && args[0] !== "__completeNoDesc") return await execute(program, args, terminal);
-    complete(program, { args: args.slice(args[1] === "--" ? 2 : 1), terminal }, describes);
+    // PowerShell's script puts `--` before the words. On its own, it is the start of a flag.
+    complete(program, { args: args.slice(args[1] === "--" && args.length > 2 ? 2 : 1), terminal }, describes);
     return ExitCode.Success;
   } catch (error) {
     const isReported = error instanceof CommandFailure && error.message === "";
