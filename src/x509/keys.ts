@@ -1,5 +1,5 @@
 /**
- * The public keys and signature algorithms (RFC 3279, 5480, 8410, 4055) that Go supports. A malformed key makes the
+ * The public keys and signature algorithms (RFC 3279, 5480, 8410, 4055, 9881) that Go supports. A malformed key makes the
  * whole certificate malformed. An unsupported algorithm yields undefined, and such a key verifies no signature.
  */
 import { equalBytes } from "../base/bytes.ts";
@@ -8,6 +8,8 @@ import { contextTag, DerReader, tag, unsigned } from "./der.ts";
 
 export type PublicKey =
   | { readonly kind: "RSA"; readonly bits: number; readonly modulus: bigint; readonly exponent: bigint }
+  /** `name`: the parameter set, which is also the name of the only algorithm that the key verifies. */
+  | { readonly kind: "ML-DSA"; readonly name: string }
   | { readonly kind: "ECDSA" | "Ed25519" | "X25519" | "DSA" };
 
 export interface SignatureAlgorithm {
@@ -18,6 +20,13 @@ export interface SignatureAlgorithm {
   readonly hash: "md5" | "sha1" | "sha256" | "sha384" | "sha512" | undefined;
   readonly isPss?: boolean;
 }
+
+/** A parameter set has one OID for its keys and its signatures. */
+const mlDsaSets: Readonly<Record<string, { readonly name: string; readonly keyBytes: number }>> = {
+  "2.16.840.1.101.3.4.3.17": { name: "ML-DSA-44", keyBytes: 1312 },
+  "2.16.840.1.101.3.4.3.18": { name: "ML-DSA-65", keyBytes: 1952 },
+  "2.16.840.1.101.3.4.3.19": { name: "ML-DSA-87", keyBytes: 2592 },
+};
 
 const keyKinds: Readonly<Record<string, PublicKey["kind"]>> = {
   "1.2.840.113549.1.1.1": "RSA",
@@ -101,9 +110,10 @@ export function parsePublicKey(info: Uint8Array): PublicKey | undefined {
     reader.inside(tag.sequence, "x509: malformed public key algorithm identifier"),
   );
   const { bytes, unusedBits } = reader.bitString();
-  if (keyKinds[id] === undefined) return undefined;
+  const kind = id in mlDsaSets ? "ML-DSA" : keyKinds[id];
+  if (kind === undefined) return undefined;
   if (unusedBits !== 0) throw new CertificateError("x509: malformed subjectPublicKey");
-  switch (keyKinds[id]) {
+  switch (kind) {
     case "RSA":
       return rsaKey(bytes, parameters);
     case "ECDSA":
@@ -111,10 +121,13 @@ export function parsePublicKey(info: Uint8Array): PublicKey | undefined {
       return { kind: "ECDSA" };
     case "Ed25519":
     case "X25519":
-      if (parameters !== undefined)
-        throw new CertificateError(`x509: ${keyKinds[id]} key encoded with illegal parameters`);
-      if (bytes.length !== 32) throw new CertificateError(`x509: wrong ${keyKinds[id]} public key size`);
-      return { kind: keyKinds[id] };
+      if (parameters !== undefined) throw new CertificateError(`x509: ${kind} key encoded with illegal parameters`);
+      if (bytes.length !== 32) throw new CertificateError(`x509: wrong ${kind} public key size`);
+      return { kind };
+    case "ML-DSA":
+      if (parameters !== undefined) throw new CertificateError("x509: ML-DSA key encoded with illegal parameters");
+      if (bytes.length !== mlDsaSets[id].keyBytes) throw new CertificateError("mldsa: invalid public key length");
+      return { kind, name: mlDsaSets[id].name };
     case "DSA":
       checkDsaKey(bytes, parameters);
       return { kind: "DSA" };
@@ -126,8 +139,9 @@ export function parsePublicKey(info: Uint8Array): PublicKey | undefined {
 /** Undefined for an algorithm that Go does not support. */
 export function signatureAlgorithm({ id, parameters }: AlgorithmIdentifier): SignatureAlgorithm | undefined {
   if (id === rsaPss) return parameters && pssAlgorithm(parameters);
-  const algorithm = algorithms[id];
-  return algorithm?.key === "Ed25519" && parameters !== undefined ? undefined : algorithm;
+  const algorithm: SignatureAlgorithm | undefined =
+    id in mlDsaSets ? { name: mlDsaSets[id].name, key: "ML-DSA", hash: undefined } : algorithms[id];
+  return algorithm?.hash === undefined && parameters !== undefined ? undefined : algorithm;
 }
 
 function rsaKey(bytes: Uint8Array, parameters: Uint8Array | undefined): PublicKey {

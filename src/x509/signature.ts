@@ -22,6 +22,7 @@ const goTypes: Readonly<Record<PublicKey["kind"], string>> = {
   RSA: "*rsa.PublicKey",
   ECDSA: "*ecdsa.PublicKey",
   Ed25519: "ed25519.PublicKey",
+  "ML-DSA": "*mldsa.PublicKey",
   X25519: "*ecdh.PublicKey",
   DSA: "*dsa.PublicKey",
 };
@@ -51,11 +52,16 @@ export function signatureProblem(
     const kinds = `an ${algorithm.key} public key, but have public key of type ${goTypes[publicKey.kind]}`;
     return `x509: signature algorithm specifies ${kinds}`;
   }
+  if (publicKey.kind === "ML-DSA" && publicKey.name !== algorithm.name) {
+    const sets = `${algorithm.name} parameters, but have a public key with ${publicKey.name} parameters`;
+    return `x509: signature algorithm specifies an ML-DSA public key with ${sets}`;
+  }
   const weakness = keyWeakness(publicKey);
   if (weakness !== undefined) return weakness;
   if (isSigned({ bytes: child.rawTbs, signature: child.signature, algorithm, publicKey: issuer.rawPublicKey })) {
     return undefined;
   }
+  if (publicKey.kind === "ML-DSA") return "x509: ML-DSA verification failure: mldsa: invalid signature";
   return publicKey.kind === "RSA" ? "crypto/rsa: verification error" : `x509: ${publicKey.kind} verification failure`;
 }
 

@@ -10,15 +10,16 @@ import { SeededRandom } from "../../src/platform/virtual/random.ts";
 import { parseCertificate } from "../../src/x509/certificate.ts";
 import { CertificateError } from "../../src/x509/certificate-error.ts";
 import { handshakeWith } from "../support/certificate-handshake.ts";
-import { type CertificateCase, certificateMatrix } from "../support/certificate-matrix.ts";
-import { comparable, verifyCase, verdictLines, verdictsFile } from "../support/certificate-verdicts.ts";
+import type { CertificateCase } from "../support/certificate-matrix.ts";
+import { comparable, matrices, verifyCase, verdictLines } from "../support/certificate-verdicts.ts";
 import { alternativeNames, makeCertificate } from "../support/generated-certificates.ts";
 import { defaultTimeoutMs, removeFolder, runSync, temporaryFolder } from "../support/process.ts";
 import { buildGo, buildMs, hasGo } from "./go-build.ts";
 
 const title = `certificate verification compared with Go${hasGo ? "" : " (skipped: Go is not installed)"}`;
 
-describe.skipIf(!hasGo)(title, { timeout: 5 * defaultTimeoutMs }, () => {
+describe.skipIf(!hasGo).each(matrices)(`${title}: $name`, { timeout: 5 * defaultTimeoutMs }, (suite) => {
+  const { matrix, toolchain, verdictsFile } = suite;
   let folder = "";
   let program = "";
   let cases: readonly CertificateCase[] = [];
@@ -28,12 +29,11 @@ describe.skipIf(!hasGo)(title, { timeout: 5 * defaultTimeoutMs }, () => {
   beforeAll(() => {
     folder = temporaryFolder();
     program = join(folder, "verdicts");
-    // The toolchain of etcd 3.6.18 and 3.7.5. Go 1.27 parses names and IPv4-mapped addresses differently.
-    buildGo("go-client/verdicts", program, { GOTOOLCHAIN: "go1.26.12" });
+    buildGo("go-client/verdicts", program, { GOTOOLCHAIN: toolchain });
     const listener = makeCertificate({ extensions: [alternativeNames("DNS:localhost")] });
     writeFileSync(join(folder, "server.crt"), listener.pem);
     writeFileSync(join(folder, "server.key"), listener.key.export({ type: "pkcs8", format: "pem" }));
-    cases = certificateMatrix();
+    cases = matrix();
     const described = cases.map(({ role, host, chain, trusted }) => ({
       role,
       host,
@@ -66,6 +66,9 @@ describe.skipIf(!hasGo)(title, { timeout: 5 * defaultTimeoutMs }, () => {
     }
     expect(differences).toEqual([]);
   });
+
+  // Corruption also reaches the names, which quorate parses as Go 1.26 does.
+  if (suite.name !== "general") return;
 
   test("of 10,000 corrupted certificates, the parser accepts exactly those that Go parses", () => {
     const random = new SeededRandom(20_261_218);

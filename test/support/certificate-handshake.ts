@@ -36,7 +36,10 @@ export async function handshakeWith(each: CertificateCase, folder: string): Prom
 function presentedBy({ chain }: CertificateCase): SecureContextOptions {
   const key = chain[0].key.export({ type: "pkcs8", format: "pem" });
   // Lets the remote side present short keys and obsolete signatures.
-  return { cert: chain.map(({ pem }) => pem).join(""), key, ciphers: "DEFAULT@SECLEVEL=0" };
+  const ciphers = "DEFAULT@SECLEVEL=0";
+  // Node.js signs with this key only on request. Otherwise, the remote side keeps its default algorithms.
+  const signatures = String(chain[0].key.asymmetricKeyType) === "ml-dsa-44" ? { sigalgs: "mldsa44:ECDSA+SHA256" } : {};
+  return { cert: chain.map(({ pem }) => pem).join(""), key, ciphers, ...signatures };
 }
 
 async function dial({ host }: CertificateCase, caFile: string, presented: SecureContextOptions): Promise<string> {

@@ -3,9 +3,10 @@
  * verdicts are recorded by case ID in `src/platform/node/testdata/verdicts.txt`; `test/interop/certificates.test.ts`
  * checks them against Go.
  */
-import { context, octetString, sequence, setOf } from "../../src/platform/node/der.ts";
+import { bitString, context, objectIdentifier, octetString, sequence, setOf } from "../../src/platform/node/der.ts";
 import {
   alternativeNames,
+  asn1Null,
   authorityKeyId,
   type CertificateSpec,
   extendedUsage,
@@ -18,6 +19,7 @@ import {
   nameConstraints,
   nameOf,
   netscapeType,
+  pureSignatures,
   subjectKeyId,
 } from "./generated-certificates.ts";
 
@@ -50,6 +52,36 @@ export function certificateMatrix(): CertificateCase[] {
     ...policies(root),
     ...peers(root),
   ];
+}
+
+/** Go accepts ML-DSA from 1.27, so these cases have verdicts of their own, in `ml-dsa-verdicts.txt`. */
+export function mlDsaMatrix(): CertificateCase[] {
+  const kinds = ["p256", "ml-dsa-44", "ml-dsa-65", "ml-dsa-87"] as const;
+  const pairs = kinds.flatMap((signer) => {
+    const issuer = authority("signer", { key: signer, keyNumber: 1 });
+    return kinds.flatMap((key) => asClientAndServer(`${key} signed by ${signer}`, [leaf(issuer, { key })], [issuer]));
+  });
+  const [root, classic] = [authority("root", { key: "ml-dsa-65" }), authority("classic")];
+  const identifier = (kind: string, ...parameters: Buffer[]): Buffer =>
+    sequence(objectIdentifier(pureSignatures[kind]), ...parameters);
+  const middle = (spec: CertificateSpec): GeneratedCertificate[] => {
+    const issuer = authority("middle", { issuer: root, key: "ml-dsa-44", ...spec });
+    return [leaf(issuer), issuer];
+  };
+  const withKey = (algorithm: Buffer, keyBytes: number): GeneratedCertificate[] =>
+    middle({ publicKeyInfo: sequence(algorithm, bitString(Buffer.alloc(keyBytes))) });
+  const chains: Record<string, readonly GeneratedCertificate[]> = {
+    "an intermediate CA": middle({}),
+    "a forged signature": [leaf(root, { isForged: true })],
+    "a signature of another parameter set": [leaf(root, { algorithm: identifier("ml-dsa-44") })],
+    "a signature with parameters": [leaf(root, { algorithm: identifier("ml-dsa-65", asn1Null) })],
+    "an Ed25519 signature from an ML-DSA key": [leaf(root, { algorithm: identifier("ed25519") })],
+    "an ML-DSA signature from an ECDSA key": [leaf(classic, { algorithm: identifier("ml-dsa-65") })],
+    "a key with parameters": withKey(identifier("ml-dsa-44", asn1Null), 1312),
+    "a short key": withKey(identifier("ml-dsa-44"), 1311),
+    "a key of zeros": withKey(identifier("ml-dsa-44"), 1312),
+  };
+  return [...pairs, ...Object.entries(chains).flatMap(([id, chain]) => asClientAndServer(id, chain, [root, classic]))];
 }
 
 /** One case as a client certificate and one as a server certificate. */

@@ -5,10 +5,18 @@ import { checkClientAddress } from "../../src/platform/node/certificate-checks.t
 import { NodeResolver } from "../../src/platform/node/resolver.ts";
 import { Trust } from "../../src/platform/node/trust.ts";
 import { parseCertificate } from "../../src/x509/certificate.ts";
-import type { CertificateCase } from "./certificate-matrix.ts";
+import { type CertificateCase, certificateMatrix, mlDsaMatrix } from "./certificate-matrix.ts";
 import { root } from "./process.ts";
 
-export const verdictsFile = join(root, "src", "platform", "node", "testdata", "verdicts.txt");
+const testdata = join(root, "src", "platform", "node", "testdata");
+
+/** Each matrix with the Go that judges it, and the file of its verdicts. */
+export const matrices = [
+  // The toolchain of etcd 3.6.18 and 3.7.5. Go 1.27 parses names and IPv4-mapped addresses differently.
+  { name: "general", matrix: certificateMatrix, toolchain: "go1.26.12", verdictsFile: join(testdata, "verdicts.txt") },
+  // The installed Go, which is 1.27 or newer.
+  { name: "ML-DSA", matrix: mlDsaMatrix, toolchain: "local", verdictsFile: join(testdata, "ml-dsa-verdicts.txt") },
+];
 
 /** The error if the certificate is rejected; empty if it is accepted. */
 export async function verifyCase({ role, host, chain, trusted }: CertificateCase): Promise<string> {

@@ -18,7 +18,17 @@ import {
 } from "../../src/platform/node/der.ts";
 import { toPem } from "../../src/x509/pem.ts";
 
-export type KeyKind = "rsa512" | "rsa1024" | "rsa2048" | "p224" | "p256" | "p384" | "p521" | "ed25519" | "ed448";
+export type KeyKind =
+  | "rsa512"
+  | "rsa1024"
+  | "rsa2048"
+  | "p224"
+  | "p256"
+  | "p384"
+  | "p521"
+  | "ed25519"
+  | "ed448"
+  | `ml-dsa-${44 | 65 | 87}`;
 export type Hash = "sha1" | "sha256" | "sha384" | "sha512";
 
 export interface CertificateSpec {
@@ -42,6 +52,10 @@ export interface CertificateSpec {
   readonly version?: 1 | 3;
   /** Makes the signature invalid by signing other data. */
   readonly isForged?: boolean;
+  /** Replaces the AlgorithmIdentifier of the signature. */
+  readonly algorithm?: Buffer;
+  /** Replaces the SubjectPublicKeyInfo. */
+  readonly publicKeyInfo?: Buffer;
 }
 
 export interface GeneratedCertificate {
@@ -65,16 +79,23 @@ const signatures: Readonly<Record<string, string>> = {
   "ec sha384": "1.2.840.10045.4.3.3",
   "ec sha512": "1.2.840.10045.4.3.4",
 };
-const ed25519 = "1.3.101.112";
-const ed448 = "1.3.101.113";
-const asn1Null = Buffer.of(5, 0);
+/** The algorithms without a separate hash, by key type. */
+export const pureSignatures: Readonly<Record<string, string>> = {
+  ed25519: "1.3.101.112",
+  ed448: "1.3.101.113",
+  "ml-dsa-44": "2.16.840.1.101.3.4.3.17",
+  "ml-dsa-65": "2.16.840.1.101.3.4.3.18",
+  "ml-dsa-87": "2.16.840.1.101.3.4.3.19",
+};
+export const asn1Null = Buffer.of(5, 0);
 
 export function makeCertificate(spec: CertificateSpec = {}): GeneratedCertificate {
   const { name = "leaf", key: kind = "p256", keyNumber = 0, fromDay = -1, toDay = 3650, version = 3 } = spec;
   const { publicKey, privateKey } = keyPair(kind, keyNumber);
   const subject = name === null ? sequence() : nameOf(name);
   const signer = spec.issuer ?? { subject, key: privateKey };
-  const { algorithm, signBytes } = signatureOf(signer.key, spec);
+  const { algorithm: usedAlgorithm, signBytes } = signatureOf(signer.key, spec);
+  const algorithm = spec.algorithm ?? usedAlgorithm;
   const toBeSigned = sequence(
     ...(version === 3 ? [context(0, "constructed", integer(Buffer.of(2)))] : []),
     integer(Buffer.of(serialNumber >> 8, serialNumber++ & 0xff)),
@@ -82,7 +103,7 @@ export function makeCertificate(spec: CertificateSpec = {}): GeneratedCertificat
     signer.subject,
     sequence(time(new Date(Date.now() + fromDay * dayMs)), time(new Date(Date.now() + toDay * dayMs))),
     subject,
-    publicKey.export({ type: "spki", format: "der" }),
+    spec.publicKeyInfo ?? publicKey.export({ type: "spki", format: "der" }),
     ...(version === 3 && spec.extensions !== undefined
       ? [context(3, "constructed", sequence(...spec.extensions))]
       : []),
@@ -104,8 +125,7 @@ export function keyPair(kind: KeyKind, number = 0): { publicKey: KeyObject; priv
 }
 
 function generate(kind: KeyKind): { publicKey: KeyObject; privateKey: KeyObject } {
-  if (kind === "ed25519") return generateKeyPairSync("ed25519");
-  if (kind === "ed448") return generateKeyPairSync("ed448");
+  if (kind in pureSignatures) return generateKeyPairSync(kind as "ed25519");
   if (kind.startsWith("rsa")) return generateKeyPairSync("rsa", { modulusLength: Number(kind.slice(3)) });
   const namedCurve = { p224: "secp224r1", p256: "prime256v1", p384: "secp384r1", p521: "secp521r1" }[kind as "p256"];
   return generateKeyPairSync("ec", { namedCurve });
@@ -116,8 +136,8 @@ function signatureOf(
   { hash = "sha256", isPss = false }: CertificateSpec,
 ): { algorithm: Buffer; signBytes: (bytes: Uint8Array) => Buffer } {
   const type = key.asymmetricKeyType ?? "";
-  if (type === "ed25519" || type === "ed448") {
-    const algorithm = sequence(objectIdentifier(type === "ed25519" ? ed25519 : ed448));
+  if (type in pureSignatures) {
+    const algorithm = sequence(objectIdentifier(pureSignatures[type]));
     return { algorithm, signBytes: (bytes) => sign(null, bytes, key) };
   }
   if (isPss) {

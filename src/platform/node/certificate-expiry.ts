@@ -8,6 +8,7 @@ import { pemBlocks } from "../../x509/pem.ts";
 import type { Address } from "../address.ts";
 import type { ClientTls } from "../tls.ts";
 import { certificateLane } from "./file-lane.ts";
+import { handshakeSignatures } from "./handshake-signatures.ts";
 
 /** A system's whole trust store has about 220 kB. */
 const fileBytesMax = 512 * 1024;
@@ -59,7 +60,15 @@ export async function servedExpiry(
     const name = isIP(serverName) === 0 ? { servername: serverName } : {};
     // Since Node.js 24, the default security level rejects a client certificate with a 1024-bit key.
     const ciphers = "DEFAULT:@SECLEVEL=1";
-    const socket = connect({ ...address, ...name, cert, key, ciphers, rejectUnauthorized: false });
+    const socket = connect({
+      ...address,
+      ...name,
+      ...handshakeSignatures,
+      cert,
+      key,
+      ciphers,
+      rejectUnauthorized: false,
+    });
     try {
       await once(
         socket.on("error", () => undefined),

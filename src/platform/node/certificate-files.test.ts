@@ -29,6 +29,8 @@ const forms: readonly (readonly [KeyKind, "pkcs1" | "pkcs8" | "sec1"])[] = [
   ["p256", "pkcs8"],
   ["p521", "sec1"],
   ["ed25519", "pkcs8"],
+  ["ml-dsa-44", "pkcs8"],
+  ["ml-dsa-87", "pkcs8"],
 ];
 
 test.each(forms)("reads a %s key in %s format", (kind, type) => {

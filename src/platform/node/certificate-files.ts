@@ -1,6 +1,6 @@
 /**
- * Reads certificate and key files as Go does: RSA, ECDSA and Ed25519 keys in PKCS#1, PKCS#8 or SEC 1, regardless of the
- * PEM block type. The result is re-encoded, so that OpenSSL sees exactly what was parsed.
+ * Reads certificate and key files as Go does: RSA, ECDSA, Ed25519 and ML-DSA keys in PKCS#1, PKCS#8 or SEC 1, regardless of
+ * the PEM block type. The result is re-encoded, so that OpenSSL sees exactly what was parsed.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { readdir, readlink } from "node:fs/promises";
@@ -210,7 +210,7 @@ function privateKey({ type, headers, bytes }: PemBlock): KeyObject {
   for (const form of ["pkcs1", "pkcs8", "sec1"] as const) {
     try {
       const key = createPrivateKey({ key: Buffer.from(bytes), format: "der", type: form });
-      if (["rsa", "ec", "ed25519"].includes(key.asymmetricKeyType ?? "")) return key;
+      if (/^(rsa|ec|ed25519|ml-dsa-\d+)$/.test(key.asymmetricKeyType ?? "")) return key;
     } catch {
       continue; // another format, or invalid: reported below
     }

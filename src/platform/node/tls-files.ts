@@ -19,6 +19,7 @@ import {
   readSystemRoots,
   tlsFileError,
 } from "./certificate-files.ts";
+import { handshakeSignatures } from "./handshake-signatures.ts";
 import { certificateLane } from "./file-lane.ts";
 import { type FileStats, ReloadedFiles } from "./reloaded-files.ts";
 import { Trust } from "./trust.ts";
@@ -209,6 +210,7 @@ async function prepare(material: TlsMaterial, systemRoots: () => readonly Certif
     minVersion: minVersion ?? "TLSv1.2",
     ...(maxVersion === undefined ? {} : { maxVersion }),
     ciphers: `${ciphers ?? defaultTls12Suites}:${tls13Suites}`,
+    ...handshakeSignatures,
     // A resumed session would bypass a new CA file or revocation list.
     secureOptions: constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION,
   });

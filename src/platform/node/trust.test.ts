@@ -1,15 +1,14 @@
 /** Go's results were recorded by test/interop/certificates.test.ts, which also checks them against Go again. */
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import { certificateMatrix } from "../../../test/support/certificate-matrix.ts";
-import { verifyCase, verdictLines, verdictsFile } from "../../../test/support/certificate-verdicts.ts";
+import { matrices, verifyCase, verdictLines } from "../../../test/support/certificate-verdicts.ts";
 import { alternativeNames, isAuthority, makeCertificate } from "../../../test/support/generated-certificates.ts";
 import { runToCompletion } from "../../base/steps.ts";
 import { parseCertificate } from "../../x509/certificate.ts";
 import { Trust } from "./trust.ts";
 
-test("the certificate matrix is accepted and rejected as in Go, with the same reasons", async () => {
-  const cases = certificateMatrix();
+test.each(matrices)("the $name matrix is judged as in Go, with the same reasons", async ({ matrix, verdictsFile }) => {
+  const cases = matrix();
   const verdicts = await Promise.all(cases.map(verifyCase));
   expect(verdictLines(cases, verdicts)).toBe(readFileSync(verdictsFile, "utf8"));
 });
