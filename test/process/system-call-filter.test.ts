@@ -5,23 +5,28 @@ import { getPriority } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { eventually } from "../support/eventually.ts";
+import { listenForNotifications } from "../support/notify-listener.ts";
 import { program, removeFolder, runAsync, ServerProcess, temporaryFolder } from "../support/process.ts";
 
-/** Arguments: the action, the denied calls, and the command. */
+/** Arguments: the action, the denied calls, and the command. `NAME:BITS` denies a call whose third argument has these bits. */
 const filterScript = `
-import ctypes as c, os, sys
+import ctypes as c, os, struct, sys
 lib = c.CDLL("libseccomp.so.2")
 lib.seccomp_init.restype = c.c_void_p
 rules = c.c_void_p(lib.seccomp_init(0x7FFF0000))
 action = c.c_uint32({"kill": 0x80000000, "errno": 0x50001}[sys.argv[1]])
-for name in sys.argv[2].split():
-    assert lib.seccomp_rule_add(rules, action, lib.seccomp_syscall_resolve_name(name.encode()), 0) == 0
+for name, *bits in (call.split(":") for call in sys.argv[2].split()):
+    masked_equal = b"".join(struct.pack("IIQQ", 2, 7, int(each), int(each)) for each in bits)
+    number = lib.seccomp_syscall_resolve_name(name.encode())
+    assert lib.seccomp_rule_add_array(rules, action, number, len(bits), masked_equal) == 0
 assert lib.seccomp_load(rules) == 0
 os.execvp(sys.argv[3], sys.argv[3:])`;
 
 /** `@resources`, and the calls of `@privileged` that ordinary programs make. */
 const hardened = `ioprio_set mbind migrate_pages move_pages sched_setaffinity sched_setattr sched_setparam sched_setscheduler
   set_mempolicy setpriority setrlimit chown fchown fchownat lchown capset setgroups setresuid setreuid setuid`;
+/** `MemoryDenyWriteExecute=yes`: PROT_WRITE is 2, and PROT_EXEC is 4. */
+const writeExecute = "mmap:6 mprotect:4 pkey_mprotect:4";
 const inContainer = "unshare --pid --kill-child --mount-proc";
 const otherUser = 12345;
 
@@ -61,6 +66,16 @@ test.runIf(canFilter)(
     expect(await member.stop()).toBe(0);
   },
 );
+
+test.runIf(canFilter)("a member locks its database and notifies systemd without executable memory", async () => {
+  const address = `@quorate-test-${process.pid}`;
+  const received = await listenForNotifications(address, onTestFinished);
+  const { member, database } = await start(
+    `env NODE_OPTIONS=--jitless NOTIFY_SOCKET=${address} ${filter("errno", writeExecute)}`,
+  );
+  expect(spawnSync("flock", ["-xn", database, "true"]).status).toBe(1);
+  await eventually("the member has reported readiness", () => received.includes(`${member.pid} READY=1`));
+});
 
 test.runIf(canFilter)("a container's filter does not disable the change of owners", async () => {
   const { database } = await start(`${inContainer} ${filter("errno", "mbind")}`);
