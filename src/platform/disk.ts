@@ -117,8 +117,8 @@ export interface DiskFile {
   truncate(size: number): void;
   truncateAsync(size: number): Promise<void>;
   /**
-   * Takes an exclusive flock(2) without waiting; false when another process holds it. Released by `close`. Windows,
-   * and Bun and Deno on Linux, take no lock, so this does not replace {@link Disk.tryLockDirectory}.
+   * Takes an exclusive flock(2) without waiting; false when another process holds it. Released by `close`. Windows
+   * takes no lock, so this does not replace {@link Disk.tryLockDirectory}.
    */
   tryLock(): Promise<boolean>;
   /** @param comparesDevice - distinguishes the file from its copy on a mounted snapshot of the volume, which has the same inode number. */

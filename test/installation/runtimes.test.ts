@@ -20,6 +20,7 @@ const runtimes = [
 
 const testingSuite = (testModule: string): string => `
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
 import { mkdtempSync } from "node:fs";
 import { test } from "${testModule}";
 import { connect } from "quorate/client";
@@ -38,7 +39,9 @@ test("in memory, never closed", async () => {
 });
 
 test("on disk", async () => {
-  const etcd = await startEtcd({ dataDir: mkdtempSync("etcd-") });
+  const dataDir = mkdtempSync("etcd-");
+  const etcd = await startEtcd({ dataDir });
+  assert.equal(spawnSync("flock", ["-xn", dataDir + "/member/snap/db", "true"]).status, 1);
   // Enough writes to start the WAL writer thread.
   for (let count = 1; count <= 200; count++) await etcd.client.put("key", String(count));
   await etcd.stop();

@@ -1,7 +1,7 @@
 /**
  * An exclusive lock on a directory that is released when its process exits. See docs/decisions/0004-file-lock.md.
  *
- *     Linux     flock(2), and an abstract socket for the processes that cannot call it
+ *     Linux     flock(2), and an abstract socket for the remote script of `quorate recover` and for release 0.8.0
  *     Windows   a named pipe
  *     others    flock(2)
  */
@@ -57,7 +57,7 @@ class NodeDirectoryLock implements DirectoryLock {
     if (system === "Linux") {
       // Some versions of libuv pad an abstract name and others do not. All agree on a name of the full size.
       const address = `\0${await this.#name()}`.padEnd(abstractNameBytes, "-");
-      // A sandbox may forbid abstract sockets.
+      // A sandbox may forbid abstract sockets, and Bun rejects this size.
       if (!(await this.#bind(address).catch(() => true)) || (await this.#hasListeningSocket())) return false;
     }
     return tryFlock(this.#path, () => this.#descriptor);

@@ -8,7 +8,7 @@ import { tryLockDirectory } from "./directory-lock.ts";
 import { blocking, diskError, hasCode, ignoring, inPool } from "./disk-calls.ts";
 import { NodeFile, toStatus } from "./disk-file.ts";
 import { freeStepBytes, isFreedInSteps } from "./disk-pacing.ts";
-import { isListedAsLocked } from "./flock.ts";
+import { hasRecordLock } from "./flock.ts";
 import { InheritedOwners, unlessDenied } from "./inherited-owners.ts";
 
 const fchown = promisify(fs.fchown);
@@ -78,7 +78,7 @@ export class NodeDisk implements Disk {
   }
 
   hasRecordLock(path: string): Promise<boolean> {
-    return isListedAsLocked(path, ["OFDLCK", "POSIX"]);
+    return hasRecordLock(path);
   }
 
   inheritOwner(model: string, roots: readonly string[]): () => void {
