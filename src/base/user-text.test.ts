@@ -40,6 +40,12 @@ test.each<[string, Uint8Array]>([
   expect(() => decodeUserText(bytes, "/etc/a.yml")).toThrow("/etc/a.yml is not UTF-8 text: save it as UTF-8");
 });
 
+test("comments may be in any code page if the caller names them, but nothing else", () => {
+  const decode = (content: string): string => decodeUserText(Buffer.from(content, "latin1"), "file", /#.*/g);
+  expect(decode("# Z\u00fcrich\na = b")).toMatch(/\na = b$/);
+  expect(() => decode("# Zurich\na = \u00e9")).toThrow("file is not UTF-8 text");
+});
+
 test("a key list ignores comments and the punctuation that spreadsheets add", () => {
   const lines = ["# people", " age1a ", "", '"age1b"', "age1c,,", "\u00a0age1d\u200b", "\u201cage1e\u201d", " # age1f"];
   expect(keysOfLines(lines.join("\n"))).toEqual(["age1a", "age1b", "age1c", "age1d", "age1e"]);

@@ -13,14 +13,15 @@ export function encodingOf(start: Uint8Array): "utf-8" | "utf-16le" | "utf-16be"
  * Removes the byte-order mark and normalizes line endings to `\n`.
  *
  * @param name - of the file, for the error.
- * @param options.fatal - false replaces invalid bytes with U+FFFD, for a file whose comments may be in any code page.
+ * @param comments - a global pattern for the parts that may be in any code page.
  * @throws {Error} for any other encoding.
  */
-export function decodeUserText(bytes: Uint8Array, name: string, { fatal = true } = {}): string {
+export function decodeUserText(bytes: Uint8Array, name: string, comments?: RegExp): string {
   try {
-    const text = decode(bytes, fatal);
+    const text = decode(bytes, comments === undefined);
+    const isGarbled = comments !== undefined && text.replace(comments, "").includes("\ufffd");
     // UTF-16 without a mark, and UTF-32, are decoded without an error, but with NUL characters.
-    if (!text.includes("\0")) return text;
+    if (!isGarbled && !text.includes("\0")) return text;
   } catch {
     // The decoder's error names neither the file nor a remedy.
   }

@@ -111,7 +111,7 @@ async function loadFile(kind: "config" | "credentials", given: string): Promise<
     ({ code }: NodeJS.ErrnoException) => code === "EACCES" && given !== "",
   );
   try {
-    const text = isFile ? decodeUserText(await loadUserBytes(path, fileBytesMax), path, { fatal: false }) : "";
+    const text = isFile ? decodeUserText(await loadUserBytes(path, fileBytesMax), path, /(^|\s)[#;].*/gm) : "";
     return { path, ...parseAwsFile(text, kind) };
   } catch (error) {
     return { path, ...parseAwsFile("", kind), problem: messageOf(error) };
