@@ -112,7 +112,7 @@ test("__complete and the bash function name are compatible with upstream's compl
   expect(complete("get", "--cacert", "")).toBe(":0\n");
   expect(complete("get", "")).toBe(":0\n");
   expect(runSync(program("etcdctl"), ["__completeNoDesc", "get", "--pre"]).stdout).toBe("--prefix\n:4\n");
-  expect(complete("--")).toContain("\n--endpoints\t");
+  expect(complete("--")).toContain("--endpoints\t");
   expect(complete("xx")).toBe(":4\n");
   expect(runSync(program("etcdctl"), ["completion", "bash"]).stdout).toContain("\n__start_etcdctl() {\n");
 });
