@@ -1,10 +1,18 @@
 /** Members that lose their age recipients store nothing in an encrypted repository, and do not hinder those that have them. */
+import { createRequire } from "node:module";
+import { dirname, join } from "node:path";
 import { generateIdentity, identityToRecipient } from "age-encryption";
-import { expect, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { noteKey, parseSegmentKey } from "../../src/backup/repository/keys.ts";
 import { fullOr } from "../../test/support/counts.ts";
 import { Fleet } from "../auto-join/fleet.ts";
 import type { Machine } from "../world/machine.ts";
+
+// Virtual time does not wait for WebCrypto, which works in real threads.
+const x25519 = join(dirname(createRequire(import.meta.url).resolve("age-encryption")), "x25519.js");
+const { forceWebCryptoOff } = (await import(x25519)) as { forceWebCryptoOff: (isOff: boolean) => void };
+beforeAll(() => forceWebCryptoOff(true));
+afterAll(() => forceWebCryptoOff(false));
 
 test.each(fullOr([1, 2, 3], [1]))("takeovers, backfills and new members stay encrypted; seed %d", async (seed) => {
   const recipient = await identityToRecipient(await generateIdentity());

@@ -85,17 +85,18 @@ test("one member uploads, an idle cluster uploads nothing, and another member ta
 });
 
 test("members that start on a slow store agree on one timeline", async () => {
-  let manifests = 0;
-  const seeds = [4, 6, 13, 14];
-  for (const seed of seeds) {
+  let hasRaced = false;
+  // Which seeds race depends on the number of requests.
+  for (let seed = 1; seed <= 4 || (!hasRaced && seed <= 40); seed++) {
     const cluster = await startCluster([], { seed, boot: bootOnSlowStore });
     await cluster.write(5);
     await cluster.settle();
     expect(await cluster.timelines()).toHaveLength(1);
     expect(await cluster.restoredCount()).toBe(5);
-    manifests += [...cluster.world.backupStore.objects.keys()].filter((key) => key.endsWith("timeline.json")).length;
+    hasRaced ||=
+      [...cluster.world.backupStore.objects.keys()].filter((key) => key.endsWith("timeline.json")).length > 1;
   }
-  expect(manifests, "the members raced for at least one seed").toBeGreaterThan(seeds.length);
+  expect(hasRaced, "the members raced for at least one seed").toBe(true);
 });
 
 test("after an outage the members catch up from the WAL, with the times of the writes", async () => {
@@ -281,6 +282,8 @@ test("bases are renewed, verified and expired", async () => {
   const cluster = await startCluster(["--quorate-backup-base-interval=3s", "--quorate-backup-retention=2"]);
   await cluster.write(70, 200);
   await cluster.settle();
+  // The base of the last writes expires another one, which must not happen during the restore below.
+  await cluster.world.scheduler.runFor(10_000);
   const keys = [...cluster.world.backupStore.objects.keys()];
   expect(keys.filter((key) => key.endsWith(".db")).length).toBeLessThanOrEqual(3);
   const { window, verification } = cluster.uploaders()[0].backup!;
