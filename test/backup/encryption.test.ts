@@ -7,6 +7,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, onTestFin
 import { BackupScheduler } from "../../src/backup/backup-scheduler.ts";
 import type { BackupTool } from "../../src/backup/backup-tool.ts";
 import { createEncrypter, encryptFile } from "../../src/backup/encrypt.ts";
+import { type ObjectStore, StoreError } from "../../src/backup/store/object-store.ts";
 import { program } from "../../src/cli/quorate/program.ts";
 import { drill } from "../../src/offline/restore/drill.ts";
 import { PasteShell } from "../diagnosis/paste.ts";
@@ -77,7 +78,7 @@ const writers = {
     if (exit !== 0) expect(stderr).toContain(refusal);
     return exit === 0;
   },
-  async "a schedule"(mode: Mode): Promise<boolean> {
+  async "a schedule"(mode: Mode, bucket?: ObjectStore): Promise<boolean> {
     const member = await startReadyMember({ dataDir: join(scenario.folder, "scheduled") });
     await put(member, "secret", secret);
     const tool: BackupTool = {
@@ -91,7 +92,7 @@ const writers = {
       recipientSources: recipientsIn(mode),
       allowsUnencrypted: mode === "allowed",
     };
-    const scheduler = new BackupScheduler(settings, member, tool);
+    const scheduler = new BackupScheduler(settings, member, tool, bucket);
     scheduler.start();
     await eventually("it has run", () => scheduler.successes + scheduler.failures > 0);
     await scheduler.stop();
@@ -172,6 +173,19 @@ test.each(["backup save", "a schedule"] as const)("%s writes only encrypted file
   const created = await namesCreatedBy(() => writers[name]("encrypted"));
   expect(created).toContainEqual(expect.stringMatching(/\.db\.age$/));
   expect(created.filter((each) => !/\.age(\.json(\.part)?)?$/.test(each))).toEqual([]);
+});
+
+test("a schedule is refused by an encrypted bucket, and credentials that can only write keep working", async () => {
+  const { store } = scenario;
+  expect(await writers["a schedule"]("encrypted", store)).toBe(true);
+  expect(await writers["a schedule"]("plain", store)).toBe(false);
+  for (const read of ["get", "list", "children"] as const) {
+    const deny = (): never => {
+      throw new StoreError("access denied", false);
+    };
+    vi.spyOn(store, read).mockImplementation(read === "children" ? () => Promise.resolve().then(deny) : deny);
+  }
+  for (const mode of ["encrypted", "plain"] as const) expect(await writers["a schedule"](mode, store)).toBe(true);
 });
 
 test("no reader decrypts into the directory", async () => {

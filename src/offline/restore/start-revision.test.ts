@@ -4,7 +4,7 @@ import { startRevision } from "./start-revision.ts";
 
 const nowMs = Date.UTC(2027, 0, 1);
 
-test("no restore reuses a revision, whichever earlier state its sources hold", async () => {
+test("no restore reuses a revision, whichever earlier state its sources hold", () => {
   const life = fc.record({
     durationMs: fc.oneof(fc.integer({ min: 1, max: 1_000 }), fc.integer({ min: 1, max: 30 * 86_400_000 })),
     writesPerSecond: fc.integer({ min: 0, max: 99_000 }),
@@ -21,7 +21,7 @@ test("no restore reuses a revision, whichever earlier state its sources hold", a
       backups.push(start, seen);
     }
   });
-  await fc.assert(restores, { numRuns: 300 });
+  return fc.assert(restores, { numRuns: 300 });
 });
 
 test.each([
@@ -42,7 +42,7 @@ test("a restore after a clock was corrected exceeds the restore with the slow cl
     expect(startRevision(500, nowMs)).toBeGreaterThan(startRevision(500, slowMs));
 });
 
-test("every clock gives a safe integer above the sources", async () => {
+test("every clock gives a safe integer above the sources", () => {
   const highest = fc.oneof(
     fc.nat(),
     fc.nat().map((below) => Number.MAX_SAFE_INTEGER - 1 - below),
@@ -51,5 +51,5 @@ test("every clock gives a safe integer above the sources", async () => {
     const start = startRevision(revision, timeMs);
     expect(Number.isSafeInteger(start) && start > revision).toBe(true);
   });
-  await fc.assert(anyClock);
+  return fc.assert(anyClock);
 });
