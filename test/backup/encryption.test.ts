@@ -175,6 +175,20 @@ test.each(["backup save", "a schedule"] as const)("%s writes only encrypted file
   expect(created.filter((each) => !/\.age(\.json(\.part)?)?$/.test(each))).toEqual([]);
 });
 
+test.each(["base", "segment"])("a running member stores no %s once an encrypted backup is the newest", async (kind) => {
+  await scenario.start();
+  const { backup, member } = scenario;
+  const uploadedMs = Date.now();
+  // Until then, the member knows without a listing that its own upload is the newest.
+  await eventually("another member could have taken over", () => Date.now() > uploadedMs + 1_100);
+  await writers["backup save"]("encrypted");
+  const before = files();
+  if (kind === "base") await expect(backup.takeBase()).rejects.toThrow(refusal);
+  await put(member, "secret", secret);
+  await eventually("the member has left its timeline", () => backup.isUnencryptedRefused && !backup.isUploader);
+  expect(files()).toEqual(before);
+});
+
 test("a schedule is refused by an encrypted bucket, and credentials that can only write keep working", async () => {
   const { store } = scenario;
   expect(await writers["a schedule"]("encrypted", store)).toBe(true);
