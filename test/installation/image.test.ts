@@ -126,6 +126,11 @@ describe.skipIf(lacksRoot)("the image", () => {
     });
   });
 
+  test("locks its database, although the image has no flock program", () => {
+    const dataDir = pod.command.find((word) => word.startsWith("--data-dir="))?.split("=")[1];
+    expect(shell.run(`flock -xn -E 75 ${host}${dataDir}/member/snap/db true || echo $?`)).toBe("75\n");
+  });
+
   test("has the manual", () => expectManual(join(shell.run(`${buildah} mount etcd`).trim(), "opt/quorate")));
 
   test("has its compile caches built in", () => {

@@ -5,6 +5,7 @@ import { createServer, Server } from "node:net";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { removeDirectory, temporaryDirectory } from "../../../test/support/fixture.ts";
+import { inUse, lockScript } from "../../tools/recovery/remote-lock.ts";
 import type { DirectoryLock } from "../disk.ts";
 import { tryLockDirectory } from "./directory-lock.ts";
 import { tryFlock } from "./flock.ts";
@@ -72,6 +73,17 @@ test.runIf(isLinux)("simultaneous calls each get their own result, and only a co
   const failure = { code: "ENOLCK", message: `cannot lock ${folder}: flock: bad file descriptor` };
   expect(results).toMatchObject([failure, false, false, false, true]);
 });
+
+test.runIf(isLinux)(
+  "the remote script of a recovery sees the lock on a machine without the flock program",
+  async () => {
+    const script = `ln -sf "$(command -v stat)" "$(command -v grep)" .; PATH=$PWD; ${lockScript}`;
+    const run = () => spawnSync("sh", ["-c", script], { cwd: folder }).status;
+    expect(run()).toBe(0);
+    await tryLock(folder);
+    expect(run()).toBe(inUse);
+  },
+);
 
 test.runIf(isLinux)("the socket file of release 0.8.0 locks a directory only while a process listens", async () => {
   // Longer than a socket address.
