@@ -64,6 +64,8 @@ export const nightlyFiles: readonly string[] = [
   "test/s3/rehearsal.test.ts",
   // test/backup/format.test.ts
   "test/upgrade/backup.test.ts",
+  // test/upgrade/markers.test.ts
+  "test/upgrade/data.test.ts",
   // test/interop/mixed-versions.test.ts, test/interop/promotion-quota.test.ts
   "test/interop/mixed-rolling.test.ts",
   "test/interop/trial.test.ts",
