@@ -142,6 +142,8 @@ export async function saveSnapshot<Copy extends SnapshotCopy>(
     job.onVerified?.();
     const { clusterId, ...member } = await source.describe();
     const rowChecks = { disk, path: join(scratch, "rows") };
+    // A source without a child process removes it.
+    await disk.makeDirectoryAsync(scratch);
     const rowsDigest = await writeRowChecks(host, { source: part, target: rowChecks.path }, job.signal);
     // Another writer may have begun to encrypt meanwhile.
     await requireEncryptionKept(host, job);

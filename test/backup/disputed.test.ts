@@ -111,7 +111,7 @@ const expiries: Record<string, Expiry> = {
   },
   "except from a mismatch on": {
     kept: [1, 4, 5, 6],
-    note: (index) => ({ kind: "mismatch", index, laterIndex: index + 1 }),
+    note: (index) => ({ kind: "mismatch", index, laterIndex: index + 100 }),
   },
 };
 

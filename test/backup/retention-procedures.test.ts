@@ -34,9 +34,10 @@ test("a retention takes effect for bases and for snapshots, and keeps the data o
   removeFolder(join(folder, "data"));
   const ports = { client: server.port, peer: Number(new URL(server.peerUrl).port) };
   server = await ServerProcess.start({ dataDir: join(folder, "data"), args, ports });
-  for (let count = 0; count < 2; count++) expect(await run(save)).toContain("revision has dropped");
+  for (let count = 0; count < 2; count++)
+    expect(await run(`${save} || echo "exit code $?"`)).toMatch(/exit code 3[^]*revision has dropped/);
   const listing = await run(listSnapshots);
-  expect(listing.match(/r\d+\.db/g)?.sort()).toEqual(["r1.db", "r1.db", "r2.db"]);
+  expect(listing.match(/(?<=^etcd-\S+)r\d+\.db/gm)?.sort()).toEqual(["r1.db", "r1.db", "r2.db"]);
   expect(listing).toContain("restorable from revision 2 ");
 });
 
@@ -84,7 +85,7 @@ test("the backup continues after an ancestor's timeline is deleted", async () =>
   await scenario.start({ dataDir });
   const [list, verify, remove, check] = commandsOf("continuous-backup.md", "Delete an ancestor's timelines");
   const REPOSITORY = scenario.target.url;
-  const [, ANCESTOR, CURRENT] = /^Timeline (\S+).*?superseded by (\S+)/s.exec(await execute(list, { REPOSITORY }))!;
+  const [, ANCESTOR, CURRENT] = /^Timeline (\S+).*?superseded by (\S+)/ms.exec(await execute(list, { REPOSITORY }))!;
   expect(scenario.lines.findLast((line) => line.includes("backing up to a timeline"))).toContain(
     `"timeline":"${CURRENT}"`,
   );

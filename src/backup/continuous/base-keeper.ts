@@ -228,9 +228,9 @@ export class BaseKeeper {
       // The notes come first, because a base counts without its record.
       if (isDisputed) await this.#state.addNote({ kind: "disputed", index, timeMs });
       else await compareWithPrevious(this.#context, this.#state, { index, facts, rowChecks });
-      await putFile(store, checksKey(key, "rows"), rowChecks, signal);
       await putFile(store, key, { disk, path: join(directory, name), beforeRead: this.#yieldToChanges() }, signal);
       counters.uploadedBytes += size;
+      await putFile(store, checksKey(key, "rows"), rowChecks, signal);
       await putJson(store, `${key}.json`, { ...facts, ...position, manifest: manifestOf(timeline) }, signal);
       // The next check reports a denied read.
       const isIntact = await isBaseIntact(store, key, facts, signal).catch(unlessPermanent);

@@ -90,7 +90,8 @@ describe.skipIf(upstreamEtcd("3.7") === undefined)(titleFor("3.7", "the evidence
     await compactTwice(member);
     await eventually("there is a new base", () => write(member).then(() => bases().length > 1), patiently);
     await untilUnhealthy(follower, /mismatch/);
-    expect(await follower.metric("verdict", { kind: "continuous", verdict: "bad" })).toBe(1);
+    const bad = { kind: "continuous", verdict: "bad" };
+    await eventually("the follower has judged that base", async () => (await follower.metric("verdict", bad)) === 1);
     expect(await latest()).toBe("bad");
     expect((await site.run("backup", "verify", site.repository, "--newest")).code).not.toBe(0);
     expect(bases()).toContain(intact);
