@@ -75,7 +75,14 @@ const cores = ["base", "x509", "wire", "raft", "mvcc", "lease", "auth", "alarm",
 const asynchronousCoreFiles = ["base/failpoint-path.ts", "base/failpoints.ts", "base/promised.ts"];
 
 /** Packages, and built-in modules or some of their exports, that only compute. */
-const purePackages = ["@bufbuild/protobuf/wire", "@exodus/bytes/encoding-lite.js", "cborg", "diff", "temporal-polyfill", "yaml"];
+const purePackages = [
+  "@bufbuild/protobuf/wire",
+  "@exodus/bytes/encoding-lite.js",
+  "cborg",
+  "diff",
+  "temporal-polyfill",
+  "yaml",
+];
 const pureModules = ["buffer", "events", "stream", "stream/promises", "string_decoder", "path", "util", "zlib"];
 const pureExports: Record<string, string[]> = {
   crypto: [

@@ -25,6 +25,12 @@ test("a retention takes effect for bases and for snapshots, and keeps the data o
     (await run(listWindows)).includes("restorable from revision 2 "),
   );
 
+  // The member knows its backup, so no --dir is needed.
+  for (const command of ["preflight", "doctor"])
+    expect(await run(`quorate ${command} || true`)).toMatch(
+      /^(ok +|Backup: )the continuous backup[^]*latest state: (good|unchecked)/im,
+    );
+
   const [save, listSnapshots] = commandsOf("backup.md", "Retention");
   for (let count = 0; count < 3; count++) await run(save);
   expect((await run(listSnapshots)).match(/^etcd-/gm)).toHaveLength(2);

@@ -113,7 +113,11 @@ describe.each(serverNames)("%s", (name) => {
       ];
       try {
         expect((await quorate(list)).stderr).toMatch(/cannot list .*certificate/);
-        expect(await quorate([...list, `--s3-ca-file=${authority.cert}`])).toEqual({ code: 0, stdout: "", stderr: "" });
+        expect(await quorate([...list, `--s3-ca-file=${authority.cert}`])).toEqual({
+          code: 0,
+          stdout: expect.stringContaining("Latest state: none") as string,
+          stderr: "",
+        });
         const wrong = { AWS_ACCESS_KEY_ID: `GK${"9".repeat(24)}`, AWS_SECRET_ACCESS_KEY: "8".repeat(64) };
         for (const [variable, value] of Object.entries(wrong)) {
           const { code, stderr } = await quorate(list, { AWS_CA_BUNDLE: authority.cert, [variable]: value });

@@ -121,6 +121,10 @@ export const nightlyFiles: readonly string[] = [
   "test/control-plane/tenants.test.ts",
   // test/interop/alert-rules.test.ts
   "test/interop/follower/monitoring.test.ts",
+  // test/interop/follower/guarantees.test.ts, test/backup/judgement.long.test.ts
+  "test/interop/follower/evidence.test.ts",
+  "test/interop/follower/versions.test.ts",
+  "test/interop/follower/renewal.test.ts",
   // sim/apply-ahead/comparison.integration.test.ts
   "sim/apply-ahead/comparison.long.test.ts",
 ];
