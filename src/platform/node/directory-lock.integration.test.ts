@@ -62,6 +62,20 @@ test.runIf(isLinux)("the lock and another program's flock(2) exclude each other"
   expect(await tryLock(folder)).toBeDefined();
 });
 
+test.runIf(isLinux)("a process whose working directory was deleted takes the lock, and sees a conflict", () => {
+  const [gone, data] = ["gone", "data"].map((name) => join(folder, name));
+  for (const each of [gone, data]) mkdirSync(each);
+  const program = `import { openSync, rmdirSync } from "node:fs";
+    import { tryFlock } from ${JSON.stringify(new URL("flock.ts", import.meta.url).href)};
+    const [gone, data] = process.argv.slice(1);
+    rmdirSync(gone);
+    const [first, second] = [openSync(data), openSync(data)];
+    console.log(JSON.stringify([await tryFlock(data, () => first), await tryFlock(data, () => second)]));`;
+  const args = ["--input-type=module", "-e", program, gone, data];
+  const { stdout, stderr } = spawnSync(process.execPath, args, { cwd: gone, encoding: "utf8" });
+  expect(stdout, stderr).toBe("[true,false]\n");
+});
+
 test.runIf(isLinux)("simultaneous calls each get their own result, and only a conflict counts as locked", async () => {
   const descriptors = Array.from({ length: 4 }, () => openSync(folder, "r"));
   onTestFinished(() => descriptors.forEach((descriptor) => closeSync(descriptor)));
