@@ -113,9 +113,9 @@ export class Follower {
 
   /** @returns false if a shortage has ended it. */
   async #followWhileSpaceLasts(signal: AbortSignal): Promise<boolean> {
-    const { platform, workDir } = this.#options;
+    const { platform } = this.#options;
     let shortage: SpaceError | undefined;
-    const check = async (): Promise<SpaceError | undefined> => (shortage = await this.#reserve.shortage(workDir));
+    const check = async (): Promise<SpaceError | undefined> => (shortage = await this.#work.shortage());
     try {
       await abortWhen(platform.clock, check, signal, (either) => this.#followWithReplica(either));
       return true;
@@ -235,7 +235,10 @@ export class Follower {
       this.#loggedMs = -Infinity;
       return result;
     } catch (error) {
-      if (error instanceof HashMismatchError) await this.#recordMismatch(error, backup, signal);
+      if (error instanceof HashMismatchError) {
+        await this.#recordMismatch(error, backup, signal);
+        if (error.keepsReplica) return "behind";
+      }
       if (error instanceof ReplicaError) throw error;
       // The WAL's readers stop at a corrupt record without an error.
       if (error instanceof CorruptionError) throw new ReplicaError(error.message, { cause: error });

@@ -61,11 +61,23 @@ test("new files need their size besides the reserve", async () => {
   await expect(separate.require("/work", 3_100 * mebibyte)).rejects.toThrow("no space in /work");
 });
 
-test("a repository leaves the space for the quota, if the volume can hold it", async () => {
+test("brief files may use the space for the member's copy, until it begins", async () => {
+  const shortage = (free: number, brief: number, files: Layout["files"] = {}) =>
+    reserveOf({ devices: [0, 0, 0], free: [free], files }).shortage("/work", brief * mebibyte);
+  expect(await shortage(528, 600)).toBeUndefined();
+  expect(await shortage(527, 600)).toBeDefined();
+  expect(await shortage(127, 2_000)).toBeDefined();
+  expect(await shortage(528, 600, { "db.tmp.1": [0, 0] })).toBeDefined();
+});
+
+test("a repository leaves the growth of the database and the WAL to the quota, as far as the volume can hold them", async () => {
   const store = (devices: Layout["devices"], size: number, quota: number): Promise<void> =>
     reserveOf({ devices }).requireLasting("/work/missing/repository", size * mebibyte, quota * mebibyte);
-  await store([0, 0, 0], 800, 2_048);
-  await expect(store([0, 0, 0], 900, 2_048)).rejects.toThrow("no space");
+  await store([0, 0, 0], 776, 2_048);
+  await expect(store([0, 0, 0], 777, 2_048)).rejects.toThrow("to reach its quota");
+  await store([0, 0, 0], 800, 3_072);
+  await expect(store([0, 0, 0], 801, 3_072)).rejects.toThrow("to reach its quota");
+  await store([0, 0, 0], 1_800, 4_900);
   await store([0, 0, 0], 1_800, 8_192);
   await expect(store([0, 0, 0], 1_900, 8_192)).rejects.toThrow("no space");
   await store([0, 0, 1], 4_000, 2_048);

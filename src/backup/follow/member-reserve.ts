@@ -2,8 +2,8 @@
  * The free space that the follower leaves to its member on a volume that they share. etcd exits when a write finds the volume full.
  *
  *     WAL                  etcd preallocates a segment at once, and writes on while the follower reacts
- *     database             a defragmentation and a received snapshot each write a second copy
- *     growth to the quota  only a repository leaves this too, because backups are not deleted to make space
+ *     database             a defragmentation and a received snapshot each write a second copy; until then, an encryption may use it
+ *     growth to the quota  of the database and the WAL; only a repository leaves this too, because backups are not deleted to make space
  */
 import { dirname, join } from "node:path";
 import { humanSize } from "../../base/human-size.ts";
@@ -14,6 +14,8 @@ import { sleep } from "../../platform/sleep.ts";
 const walBytes = 128 << 20;
 /** Work starts only with this much to spare, so that ordinary writes do not interrupt it. */
 const headroomBytes = 32 << 20;
+/** The growth to the quota is reserved only on a volume that can hold it within this share. Otherwise no backup would fit. */
+const growthShareMax = 0.8;
 /** An older temporary file is left over, and not a copy in progress. */
 const copyAgeMsMax = 60_000;
 /** Btrfs subvolumes, ZFS datasets and overlays share a pool, but not a device ID. They report the same free space. */
@@ -50,9 +52,12 @@ export class MemberReserve {
     this.#walDir = member.walDir;
   }
 
-  /** @throws {SpaceError} unless `bytes` more in `directory` leave the reserve. */
-  async require(directory: string, bytes: number): Promise<void> {
-    const budget = await this.#budget(directory);
+  /**
+   * @param briefBytes - those of `bytes` that may use the space for the member's copy, and are deleted if that begins.
+   * @throws {SpaceError} unless `bytes` more in `directory` leave the reserve.
+   */
+  async require(directory: string, bytes: number, briefBytes = 0): Promise<void> {
+    const budget = await this.#budget(directory, briefBytes);
     const error = budget && spaceError(directory, budget, bytes + headroomBytes);
     if (error !== undefined) throw error;
   }
@@ -61,16 +66,25 @@ export class MemberReserve {
   async requireLasting(directory: string, bytes: number, quotaBytes: number): Promise<void> {
     const budget = await this.#budget(directory);
     if (budget === undefined || budget.reserveBytes === 0) return;
-    // On a volume that cannot hold the quota, this rule would allow no backup at all.
-    const canReachQuota = budget.databaseBytes !== undefined && quotaBytes + 2 * walBytes <= budget.totalBytes;
-    const reserveBytes = Math.max(budget.reserveBytes + headroomBytes, canReachQuota ? quotaBytes + walBytes : 0);
-    const error = spaceError(directory, { ...budget, reserveBytes }, bytes);
+    const growthBytes = Math.max(0, quotaBytes - (budget.databaseBytes ?? quotaBytes));
+    // Large values grow the WAL as much as the database before a Raft snapshot lets etcd purge it.
+    const forQuota = [2 * growthBytes + walBytes, growthBytes + walBytes].find(
+      (each) => each <= growthShareMax * budget.totalBytes,
+    );
+    const error =
+      spaceError(directory, { ...budget, reserveBytes: budget.reserveBytes + headroomBytes }, bytes) ??
+      spaceError(
+        directory,
+        { ...budget, reserveBytes: forQuota ?? 0 },
+        bytes,
+        ` to reach its quota of ${humanSize(quotaBytes)}`,
+      );
     if (error !== undefined) throw error;
   }
 
   /** Defined if the volume of `directory` has less free space than the reserve. */
-  async shortage(directory: string): Promise<SpaceError | undefined> {
-    const budget = await this.#budget(directory);
+  async shortage(directory: string, briefBytes = 0): Promise<SpaceError | undefined> {
+    const budget = await this.#budget(directory, briefBytes);
     return budget && spaceError(directory, budget, 0);
   }
 
@@ -90,7 +104,7 @@ export class MemberReserve {
   }
 
   /** Undefined if the file system does not report its space. */
-  async #budget(directory: string): Promise<Budget | undefined> {
+  async #budget(directory: string, briefBytes = 0): Promise<Budget | undefined> {
     const { disk } = this.#platform;
     const [own, data, wal] = await Promise.all(
       [directory, this.#snapDir, this.#walDir].map((path) => volumeOf(disk, path)),
@@ -100,8 +114,9 @@ export class MemberReserve {
     // The file, and not the member's status, because a member does not respond while it defragments.
     const databaseBytes = (await disk.statAsync(join(this.#snapDir, "db")))?.size ?? 0;
     // A copy in progress uses the reserve for its purpose.
-    const copiedBytes = Math.max(0, ...(await this.#copySizes(/^(db\.tmp\.|tmp)|\.snap\.db$/)));
-    return { ...own, reserveBytes: walBytes + Math.max(0, databaseBytes - copiedBytes), databaseBytes };
+    const copies = await this.#copySizes(/^(db\.tmp\.|tmp)|\.snap\.db$/);
+    const usedBytes = copies.length === 0 ? briefBytes : Math.max(...copies);
+    return { ...own, reserveBytes: walBytes + Math.max(0, databaseBytes - usedBytes), databaseBytes };
   }
 
   async #copySizes(pattern: RegExp): Promise<number[]> {
@@ -130,13 +145,18 @@ function isSame(own: Volume, other: Volume | undefined): boolean {
   return own.device === other.device || Math.abs(own.freeBytes - other.freeBytes) < samePoolBytes;
 }
 
-function spaceError(directory: string, { freeBytes, reserveBytes }: Budget, bytes: number): SpaceError | undefined {
+function spaceError(
+  directory: string,
+  { freeBytes, reserveBytes }: Budget,
+  bytes: number,
+  purpose = "",
+): SpaceError | undefined {
   if (freeBytes >= reserveBytes + bytes) return undefined;
   const needs = [
-    ...(reserveBytes > 0 ? [`${humanSize(reserveBytes)} must stay free for etcd`] : []),
+    ...(reserveBytes > 0 ? [`${humanSize(reserveBytes)} must stay free for etcd${purpose}`] : []),
     ...(bytes > 0 ? [`the backup needs ${humanSize(bytes)}`] : []),
   ];
   return new SpaceError(
-    `no space in ${directory}: ${humanSize(freeBytes)} are free, but ${needs.join(", and ")}; enlarge the volume, or use another one`,
+    `no space in ${directory}: ${humanSize(freeBytes)} are free, but ${needs.join(", and ")}; free some, or use another volume`,
   );
 }

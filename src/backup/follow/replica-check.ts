@@ -26,6 +26,11 @@ export class HashMismatchError extends ReplicaError {
     this.matchedRevision = matchedRevision;
     this.doubts = doubts;
   }
+
+  /** A new replica would be another copy of the same database, and would not know of the difference. */
+  get keepsReplica(): boolean {
+    return !this.doubts.includes("replay");
+  }
 }
 
 /** `write`: the entries up to the newest write had the same effect. `all`: so had the later ones, which wrote no key. */
@@ -47,6 +52,8 @@ export class ReplicaCheck {
   /** A peer has confirmed the replica against the member. */
   #isMemberCorrupt = false;
   #isOutvoted = false;
+  /** A majority has another hash than both the member and the replica. */
+  #isHashOutvoted = false;
 
   constructor(endpoint: Pick<MemberEndpoint, "readKey" | "cachedHash">, replica: Replica, witnesses: Witnesses) {
     this.#endpoint = endpoint;
@@ -58,6 +65,7 @@ export class ReplicaCheck {
   /** Why the member's database must not be copied. */
   get suspicion(): string | undefined {
     if (this.#isOutvoted) return "the member's revisions differ from those of a majority";
+    if (this.#isHashOutvoted) return "the member's hash differs from that of a majority";
     if (this.#isMemberCorrupt) return "the member's hash differs from that of the replica and of a peer";
     return suspicionOf(this.#alarm);
   }
@@ -86,6 +94,7 @@ export class ReplicaCheck {
     const { answers, quorum } = await this.#askForHash(own);
     if (answers.includes(own.hash)) return own.revision >= this.#copiedRevision;
     if (answers.length < quorum) return false;
+    this.#isHashOutvoted = true;
     const message = `the member's HashKV at revision ${own.revision} differs from that of a majority`;
     throw (this.#mismatch ??= new HashMismatchError(message, 0, ["bases"]));
   }
@@ -128,11 +137,16 @@ export class ReplicaCheck {
       this.#requestedRevision = own.revision;
       if (cached?.compactRevision !== own.compactRevision) continue;
       if (cached.hash === own.hash) [this.#compaction, this.#isMemberCorrupt] = [own, false];
-      const answers = cached.hash === own.hash ? [] : (await this.#askForHash(own)).answers;
-      this.#isMemberCorrupt ||= answers.includes(own.hash);
+      const isUndoubted = cached.hash === own.hash && !this.#isHashOutvoted;
+      const answers = isUndoubted ? [] : (await this.#askForHash(own)).answers;
+      this.#isHashOutvoted &&= !answers.includes(own.hash);
+      this.#isMemberCorrupt ||= cached.hash !== own.hash && answers.includes(own.hash);
       this.noteHashes(own.revision, cached.hash === own.hash, answers.includes(cached.hash));
     }
-    if (this.#mismatch !== undefined) throw this.#mismatch;
+    const mismatch = this.#mismatch;
+    if (mismatch === undefined) return;
+    if (mismatch.keepsReplica) this.#mismatch = undefined;
+    throw mismatch;
   }
 
   /**

@@ -7,7 +7,7 @@ import type { Entry } from "../../wire/raft/types.ts";
 import { isRequest } from "../repository/segment.ts";
 import { abortWhen } from "./abort-when.ts";
 import type { MemberEndpoint } from "./member-endpoint.ts";
-import type { MemberReserve } from "./member-reserve.ts";
+import type { MemberReserve, SpaceError } from "./member-reserve.ts";
 import type { MemberWal } from "./member-wal.ts";
 import { Replica } from "./replica.ts";
 
@@ -94,12 +94,24 @@ export class WorkDirectory {
 
   /** @param includesReplica - a replica will be created before the base. @throws {SpaceError} */
   async requireSpaceForBase(databaseBytes: number, includesReplica: boolean): Promise<void> {
-    const { reserve, endpoint, repositoryDir, isEncrypted } = this.#parts;
-    const replicas = includesReplica ? 1 : 0;
-    await this.requireSpace((replicas + (isEncrypted ? 2 : 1)) * databaseBytes);
-    // The download is usually on the same volume, and stays until the upload has ended.
-    if (repositoryDir !== undefined)
-      await reserve.requireLasting(repositoryDir, (replicas + 2) * databaseBytes, endpoint.quotaBytes);
+    const { reserve, endpoint, workDir, repositoryDir, isEncrypted } = this.#parts;
+    const encryptedBytes = isEncrypted ? databaseBytes : 0;
+    await reserve.require(workDir, (includesReplica ? 2 : 1) * databaseBytes + encryptedBytes, encryptedBytes);
+    // A full repository does not prevent a replica, without which the retention cannot run. The download is usually on the
+    // repository's volume, and stays until the upload has ended.
+    if (repositoryDir !== undefined && !includesReplica)
+      await reserve.requireLasting(repositoryDir, 2 * databaseBytes, endpoint.quotaBytes);
+  }
+
+  /** Defined if the member needs the space of the files here. */
+  async shortage(): Promise<SpaceError | undefined> {
+    const { disk } = this.#platform;
+    const { reserve, workDir } = this.#parts;
+    // The directory exists only during a base.
+    const names = await disk.listAsync(this.scratchDir).catch(() => []);
+    const encrypted = names.find((name) => name.endsWith(".age"));
+    const file = encrypted === undefined ? undefined : await disk.statAsync(join(this.scratchDir, encrypted));
+    return reserve.shortage(workDir, file?.size);
   }
 
   async #removeDigest(): Promise<void> {

@@ -116,6 +116,24 @@ describe.skipIf(upstreamEtcd("3.7") === undefined)(titleFor("3.7", "the evidence
     await site.expectRestorable(site.cluster.members[1]);
   });
 
+  test("a member that a majority contradicts is not copied again", async () => {
+    const site = await FollowedCluster.start(requireUpstreamEtcd("3.7").etcd, 3);
+    const [member] = site.cluster.members;
+    await write(member, "balance", "AMOUNT-1000");
+    await changeDatabase(site, member, corrupt);
+    const follower = await site.follow(member, ["--base-interval=5s"]);
+    await compactTwice(member);
+    await untilUnhealthy(follower, /hash differs from that of a majority/);
+    const revision = await write(member);
+    await eventually(
+      "it is uploaded",
+      async () => (await follower.metric("window_end_revision")) === revision,
+      patiently,
+    );
+    expect(readdirSync(join(site.repository, "timelines"))).toHaveLength(1);
+    expect((await site.run("backup", "list", `--dir=${site.repository}`)).stdout).toContain("Latest state: bad");
+  });
+
   test("no replica or base is taken from a member that a CORRUPT alarm names", async () => {
     const { site, member, follower } = await start(1);
     const alarm = {
