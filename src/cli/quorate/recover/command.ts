@@ -3,7 +3,8 @@
  * source, prints its plan, and executes it once the operator has typed the old cluster's ID.
  */
 import { hostname } from "node:os";
-import { join, resolve } from "node:path";
+import { basename, dirname, join, resolve } from "node:path";
+import { isEncryptedName } from "../../../backup/repository/encryption.ts";
 import { printableText } from "../../../base/printable-text.ts";
 import { messageOf } from "../../../base/errors.ts";
 import { formatId } from "../../../membership/member.ts";
@@ -157,7 +158,8 @@ async function recoverFrom(platform: Platform, flags: FlagSet, terminal: Termina
   const to = flags.text("to") && resolve(flags.text("to"));
   const localDisk = from.find((name) => disk.exists(join(name, "member")));
   if (to === "" && localDisk === undefined && flags.text("identity-file") !== "")
-    for (const name of from) requireOutside(name, ".", "to");
+    for (const name of from)
+      requireOutside(isEncryptedName(basename(name)) && !isRepository(disk, name) ? dirname(name) : name, ".", "to");
   const workspace = new Workspace(platform, to || join(localDisk ?? ".", outputDirName));
   if (flags.bool("describe"))
     return withCleanup(
