@@ -122,7 +122,9 @@ export class LastBackup {
 
   #judge(backups: readonly Backup[], damaged: readonly string[]): void {
     const own = inCreationOrder(backups.filter(({ clusterId }) => clusterId === this.#clusterId));
-    const verdicts = own.map((backup) => judgeBackup(backup, backups, damaged.includes(backup.name)).verdict);
+    const verdicts = own.map(
+      (backup) => judgeBackup(backup, backups, { isDamaged: damaged.includes(backup.name) }).verdict,
+    );
     const good = own.at(verdicts.includes("good") ? verdicts.lastIndexOf("good") : own.length);
     this.judged = { verdict: verdicts.at(-1), good: good && { revision: good.revision, timeMs: good.timeMs } };
     this.#damaged = damaged;

@@ -13,7 +13,7 @@ import {
   parseBackupName,
   writeMetadata,
 } from "./catalog.ts";
-import { judgeBackup } from "./judgement/evidence.ts";
+import { judgeBackup, readTimelinesAt, type TimelinesAt } from "./judgement/evidence.ts";
 import type { Judgement } from "./judgement/judge.ts";
 import { type DropJob, inheritedBy, lastBeforeDrop, selectRetained } from "./revision-drop.ts";
 import { findDifference } from "./snapshot-difference.ts";
@@ -120,15 +120,19 @@ const recentRecords = 8;
 async function completeRecord(store: ObjectStore, job: PublishJob): Promise<Omit<Published, "removed">> {
   const { name, facts, rowChecks, signal } = job;
   const { clusterId } = facts;
-  const judged = (record: BackupMetadata, others: readonly Backup[] = []): Omit<Published, "removed"> => ({
+  const judged = (
+    record: BackupMetadata,
+    others: readonly Backup[] = [],
+    timelinesAt?: TimelinesAt,
+  ): Omit<Published, "removed"> => ({
     facts: record,
-    judgement: judgeBackup({ name, clusterId, facts: record }, others),
+    judgement: judgeBackup({ name, clusterId, facts: record }, others, { timelinesAt }),
   });
   try {
-    const names = (await store.children("", signal)).filter(
-      (each) => parseBackupName(withoutJson(each))?.clusterId === clusterId,
-    );
-    if (names.length === 0) return judged(facts);
+    const children = await store.children("", signal);
+    const names = children.filter((each) => parseBackupName(withoutJson(each))?.clusterId === clusterId);
+    const timelinesAt = children.includes("timelines/") ? await readTimelinesAt(store, signal) : undefined;
+    if (names.length === 0) return judged(facts, [], timelinesAt);
     const recent = await readRecent(store, names, job);
     const earlier = { names, recent };
     const inherited = inheritedBy(earlier);
@@ -150,7 +154,7 @@ async function completeRecord(store: ObjectStore, job: PublishJob): Promise<Omit
     const contradicted = judged(record, existing).judgement.verdict === "bad" ? differsFrom?.name : undefined;
     const retained = selectRetained(dropped === undefined ? inherited : [...inherited, dropped], contradicted);
     if (retained.length > 0) warnOfRetained(job, retained, differsFrom?.revision);
-    return judged({ ...record, ...(retained.length > 0 && { retained }) }, existing);
+    return judged({ ...record, ...(retained.length > 0 && { retained }) }, existing, timelinesAt);
   } catch (error) {
     if (error instanceof InvariantError || signal?.aborted === true) throw error;
     job.log.warn("failed to list the existing backups", { error: asError(error) });

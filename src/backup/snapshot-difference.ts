@@ -16,7 +16,11 @@ export async function findDifference(
   // The operator may have encrypted or deleted it.
   const existing = (name: string): string | undefined => [name, `${name}.age`].find((each) => names.includes(each));
   const checked = recent.filter(({ name, facts }) => facts?.rowChecks !== undefined && existing(name) !== undefined);
-  const inherited = checked.at(-1)?.facts?.differsFrom;
+  const last = checked.at(-1)?.facts;
+  // A peer confirms this snapshot and not the one that differed, so the rows alone decide.
+  const isDecided =
+    own?.record.witnessed === true && last?.witnessed !== true && last?.differsFrom?.revision !== undefined;
+  const inherited = last?.differsFrom;
   const open = typeof inherited?.name === "string" && existing(inherited.name) !== undefined ? inherited : undefined;
   const reference: Backup | undefined =
     open === undefined
@@ -32,5 +36,5 @@ export async function findDifference(
   // A compaction may have removed the row that differed, and its value may have spread.
   const isBack =
     open?.revision === undefined ? rows.equal > 0 && own.record.revision >= facts.revision : rows.sharesWanted;
-  return isBack ? undefined : open;
+  return isBack || isDecided ? undefined : open;
 }

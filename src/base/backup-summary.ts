@@ -18,7 +18,7 @@ export interface BackupSummary {
   readonly good: SummaryPoint | undefined;
   /** When the newest point that has passed a test restore, and is not bad, was last known to be the cluster's state. */
   readonly testedMs: number | undefined;
-  /** Undefined unless the cluster is known. A snapshot is expected to lag, and a continuous backup is not. */
+  /** Undefined unless the cluster is known. A snapshot is expected to lag, and a continuous backup is not. `revisions` is negative if the cluster is behind. */
   readonly lag: { readonly revisions?: number; readonly ms: number; readonly isContinuous: boolean } | undefined;
   /** The last test restore or replay. */
   readonly verification:
@@ -47,6 +47,8 @@ export function summaryRows({ latest, good, lag, verification }: BackupSummary):
 
 export function describeLag({ revisions, ms }: NonNullable<BackupSummary["lag"]>): string {
   if (revisions === 0) return "none";
+  if (revisions !== undefined && revisions < 0)
+    return `the cluster lacks ${-revisions} revision(s) that the backup has`;
   const time = formatDuration(Math.round(ms / 1000) * 1000);
   return revisions === undefined ? time : `${revisions} revision(s), written in the last ${time}`;
 }

@@ -29,6 +29,8 @@ test("doctor --dir reports a revision drop, also after the revision has caught u
   await member.kill();
   removeFolder(member.dataDir);
   await cluster.start(member);
+  const preflight = await quorate("preflight", `--dir=${directory}`, `--endpoints=${member.endpoint}`);
+  expect(preflight.stdout).toMatch(/^FAIL .* is ahead of the cluster: the cluster lacks 3 revision/m);
   await backUp(1);
   await backUp(5);
   const found = await drops();

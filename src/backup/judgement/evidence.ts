@@ -4,11 +4,18 @@ import { type Disk, DiskError } from "../../platform/disk.ts";
 import { type Backup, checksKey, listAllBackups, parseBackupName, recordOfFile } from "../catalog.ts";
 import { isSameLog } from "../repository/lineage.ts";
 import { getMetadata, listChecks } from "../repository/snapshots.ts";
-import type { TimelineSummary } from "../repository/timeline-summary.ts";
+import { summarizeReadable, type TimelineSummary } from "../repository/timeline-summary.ts";
 import type { Timeline } from "../repository/timeline.ts";
 import { neverVerified, readVerification } from "../repository/verification.ts";
 import { type ObjectStore, unlessPermanent } from "../store/object-store.ts";
-import { judge, type Judgement, type NotedTimeline, type StoredBackup, type TimelineEvidence } from "./judge.ts";
+import {
+  judge,
+  type Judgement,
+  type NotedTimeline,
+  type SnapshotEvidence,
+  type StoredBackup,
+  type TimelineEvidence,
+} from "./judge.ts";
 
 /** @param all - the timelines of the repository. */
 export async function timelineEvidence(
@@ -27,6 +34,23 @@ export function earlierOfLog(timeline: Timeline, all: readonly TimelineSummary[]
 
 export function notesOf({ timeline, notes }: TimelineSummary): NotedTimeline {
   return { id: timeline.id, notes };
+}
+
+export type TimelinesAt = (
+  snapshot: Pick<StoredBackup, "timeMs"> & { readonly clusterId: string },
+) => NonNullable<SnapshotEvidence["timelines"]>;
+
+/** Reads the repository's timelines once, for any number of its snapshots. */
+export async function readTimelinesAt(store: ObjectStore, signal?: AbortSignal): Promise<TimelinesAt> {
+  const all = (await summarizeReadable(store, signal).catch(unlessPermanent)) ?? [];
+  return ({ clusterId, timeMs }) => {
+    // A snapshot's name has whole seconds.
+    const current = all.findLast(
+      ({ timeline }) => timeline.clusterId === clusterId && Date.parse(timeline.createdAt) < timeMs + 1_000,
+    );
+    const log = current === undefined ? [] : [...earlierOfLog(current.timeline, all), current];
+    return log.map((summary) => ({ ...notesOf(summary), bases: summary.bases }));
+  };
 }
 
 /** Reads the record, unless the caller has done so. */
@@ -66,8 +90,16 @@ export function judgeFile(disk: Disk, path: string): Judgement | undefined {
   }
 }
 
-/** Judges by the records alone. @param backups - those that exist, of any cluster. */
-export function judgeBackup(backup: Backup, backups: readonly Backup[], isDamaged = false): Judgement {
+/** Judges by the records, and by what else the caller has read. @param backups - those that exist, of any cluster. */
+export function judgeBackup(
+  backup: Backup,
+  backups: readonly Backup[],
+  {
+    isDamaged = false,
+    timelinesAt,
+  }: { readonly isDamaged?: boolean; readonly timelinesAt?: TimelinesAt | undefined } = {},
+): Judgement {
   const others = backups.filter(({ name, clusterId }) => clusterId === backup.clusterId && name !== backup.name);
-  return judge({ snapshot: { ...storedOf(backup), isDamaged }, others: others.map(storedOf) });
+  const snapshot = { ...storedOf(backup), clusterId: backup.clusterId, isDamaged };
+  return judge({ snapshot, others: others.map(storedOf), timelines: timelinesAt?.(snapshot) ?? [] });
 }

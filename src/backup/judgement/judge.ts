@@ -42,6 +42,8 @@ export interface SnapshotEvidence {
   readonly snapshot: StoredBackup;
   /** The cluster's snapshots that exist. */
   readonly others: readonly StoredBackup[];
+  /** The timelines, in the same repository, of the Raft log that the cluster had at the snapshot's time. */
+  readonly timelines?: readonly Omit<TimelineEvidence, "verification" | "earlier">[];
 }
 
 export interface NotedTimeline {
@@ -71,8 +73,9 @@ export function judge(evidence: SnapshotEvidence | ReplayEvidence): Judgement {
   // Damage comes last, because a restore decides on it by reading the object.
   return (
     dispute(backup) ??
-    (isSnapshot ? snapshotDifference(evidence) : replayDifference(evidence)) ??
+    (isSnapshot ? (snapshotDifference(evidence) ?? timelineDifference(evidence)) : replayDifference(evidence)) ??
     damage(backup, isSnapshot) ??
+    (isSnapshot ? undefined : replayDamage(evidence)) ??
     missingProof(backup, isSnapshot ? undefined : evidence) ??
     because("confirmed", "it has passed a test restore and its comparisons")
   );
@@ -139,10 +142,54 @@ function damage({ key, size, record, isDamaged }: StoredBackup, isSnapshot: bool
   return isDamaged === true ? because("damaged", `${key} was read, and is corrupt`) : undefined;
 }
 
+function replayDamage({ timeline, base, end }: ReplayEvidence): Judgement | undefined {
+  const gap = gapBetween(timeline, base, end);
+  return (
+    gap &&
+    because(
+      "damaged",
+      `the entries ${gap.first} to ${gap.index} were found missing or corrupt; if you have replaced them, delete ${noteKey(timeline.id, gap)}`,
+    )
+  );
+}
+
+export function gapBetween(
+  { notes }: Pick<NotedTimeline, "notes">,
+  from: Pick<Point, "index">,
+  to: Pick<Point, "index">,
+): (Note & { readonly kind: "gap" }) | undefined {
+  if (to.index <= from.index) return undefined;
+  return notes
+    .filter((note) => note.kind === "gap")
+    .find(({ first, index }) => index > from.index && first <= to.index);
+}
+
+/** A release without row checks passes on the retained snapshot, but not the difference. */
+function differenceOf(
+  { record, timeMs }: StoredBackup,
+  others: readonly StoredBackup[],
+): BackupMetadata["differsFrom"] {
+  if (record?.rowChecks !== undefined || !Array.isArray(record?.retained)) return record?.differsFrom;
+  const checked = others.findLast((other) => other.timeMs <= timeMs && other.record?.rowChecks !== undefined);
+  const inherited = record.differsFrom ?? checked?.record?.differsFrom;
+  return record.retained.includes(inherited?.name) ? inherited : record.differsFrom;
+}
+
+/** A snapshot copies the database that a timeline's mismatch is about. Only a peer's hash clears it. */
+function timelineDifference({ snapshot, timelines = [] }: SnapshotEvidence): Judgement | undefined {
+  if (isWitnessed(snapshot)) return undefined;
+  for (const timeline of timelines) {
+    const revisionAt = (index: number): number => timeline.bases.findLast((base) => base.index <= index)?.revision ?? 0;
+    const note = openMismatches(timeline).find(({ index }) => snapshot.revision >= revisionAt(index));
+    if (note !== undefined) return because("mismatch", describeMismatch(timeline.id, note));
+  }
+  return undefined;
+}
+
 function snapshotDifference({ snapshot, others }: SnapshotEvidence): Judgement | undefined {
-  const { key, record } = snapshot;
-  const earlier = others.find((other) => isNamed(other, record?.differsFrom?.name));
-  const revision = record?.differsFrom?.revision;
+  const { key } = snapshot;
+  const { name, revision } = differenceOf(snapshot, others) ?? {};
+  const earlier = others.find((other) => isNamed(other, name));
   const lost = revision === undefined ? (earlier ?? others.find((other) => isBeforeDrop(other, snapshot))) : undefined;
   if (lost !== undefined) {
     return because(

@@ -5,6 +5,9 @@ import { fullOr } from "../../../test/support/counts.ts";
 import { removeDirectory, temporaryDirectory } from "../../../test/support/fixture.ts";
 import { createNodePlatform, createStderrLogger } from "../../platform/node/index.ts";
 import { Backend } from "../../storage/backend/backend.ts";
+import type { BackupMetadata } from "../catalog.ts";
+import { findDifference } from "../snapshot-difference.ts";
+import type { ObjectStore } from "../store/object-store.ts";
 import { readChunks } from "../store/transfer.ts";
 import { type CheckedBackup, compareRows, writeRowChecks } from "./row-checks.ts";
 
@@ -77,3 +80,26 @@ test("checks of several chunks are compared, and corrupt ones are no evidence", 
   expect(await compareRows(a(), b())).toMatchObject({ equal: 59_999, different: 1, revision: 59_002 });
   expect(await compareRows(a(), { ...a(), checks: b().checks })).toBeUndefined();
 });
+
+test.each([
+  [false, false, true],
+  [false, true, false],
+  [true, true, true],
+])(
+  "a compacted difference of a snapshot that a peer confirmed (%s) passes to one that a peer confirms (%s): %s",
+  async (wasWitnessed, witnessed, isInherited) => {
+    const row = (main: number): Row => ({ main, sub: 0, value: Uint8Array.of(main) });
+    const [first, own] = [await checked([row(2), row(3)], 3, -1), await checked([row(3), row(4)], 4, 4)];
+    const differsFrom = { name: "a.db", revision: 2 };
+    const recent = [first().record, { rowChecks: "", witnessed: wasWitnessed, differsFrom }].map((facts, at) => ({
+      name: ["a.db", "b.db"][at],
+      clusterId: "1",
+      facts: facts as BackupMetadata,
+    }));
+    const store = { get: () => first().checks } as unknown as ObjectStore;
+    const { record, checks } = own();
+    const latest = { record: { ...record, ...(witnessed && { witnessed }) }, checks };
+    const found = await findDifference(store, { names: ["a.db", "b.db"], recent }, latest, undefined);
+    expect(found).toEqual(isInherited ? differsFrom : undefined);
+  },
+);

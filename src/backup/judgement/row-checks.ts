@@ -79,7 +79,7 @@ export async function writeRowChecks(
 }
 
 export interface CheckedBackup {
-  readonly record: Pick<BackupMetadata, "revision" | "compactRevision" | "rowChecks">;
+  readonly record: Pick<BackupMetadata, "revision" | "compactRevision" | "rowChecks" | "witnessed">;
   readonly checks: AsyncIterable<Uint8Array>;
 }
 

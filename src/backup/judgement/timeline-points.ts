@@ -2,7 +2,7 @@
 import type { BackupMetadata } from "../catalog.ts";
 import type { Base } from "../repository/keys.ts";
 import type { Point } from "../repository/repository.ts";
-import { isContradicted, judge, type Judgement, type TimelineEvidence } from "./judge.ts";
+import { gapBetween, isContradicted, judge, type Judgement, type TimelineEvidence } from "./judge.ts";
 
 export interface JudgedPoint extends Pick<Point, "revision" | "timeMs"> {
   /** The base or snapshot. */
@@ -45,6 +45,6 @@ export function judgeEnd(timeline: TimelineEvidence, end: Point, recordOf: Recor
   return points.find(({ judgement }) => !isContradicted(judgement)) ?? points.at(0);
 }
 
-export function hasGapBetween({ notes }: Pick<TimelineEvidence, "notes">, from: Point, to: Point): boolean {
-  return notes.some((note) => note.kind === "gap" && note.index > from.index && note.first <= to.index);
+export function hasGapBetween(timeline: Pick<TimelineEvidence, "notes">, from: Point, to: Point): boolean {
+  return gapBetween(timeline, from, to) !== undefined;
 }

@@ -10,7 +10,7 @@ import { summarizeReadable, type TimelineSummary } from "../../backup/repository
 import { type ObjectStore, StoreError } from "../../backup/store/object-store.ts";
 import { keptUntilCompared } from "../../backup/uncompared-backups.ts";
 import { InvariantError } from "../../base/assert.ts";
-import type { BackupSummary } from "../../base/backup-summary.ts";
+import type { BackupSummary, SummaryPoint } from "../../base/backup-summary.ts";
 import { messageOf } from "../../base/errors.ts";
 import { planRestore, type RestorePlan } from "./restore-plan.ts";
 import { type JudgedSnapshot, judgeSnapshots, listSavedSnapshots } from "./select-snapshot.ts";
@@ -20,6 +20,8 @@ export interface BackedUpCluster {
   readonly clusterId: string | undefined;
   /** Read before the repository; undefined if the cluster is not reachable. */
   readonly revision: number | undefined;
+  /** Linearizable. Resolves to undefined if that fails. */
+  readonly rereadRevision?: (() => Promise<number | undefined>) | undefined;
 }
 
 export interface StatusOptions extends BackedUpCluster {
@@ -66,7 +68,8 @@ export async function readBackupStatus(store: ObjectStore, options: StatusOption
   const { verification } = points.find(({ key }) => key === plan?.base.key) ?? points.at(0) ?? {};
   const end = plan?.end ?? points.at(0);
   const isContinuous = own.some(({ timeline }) => timeline.id === plan?.timeline?.id);
-  const revisions = revision === undefined || end === undefined ? undefined : Math.max(0, revision - end.revision);
+  const revisions =
+    revision === undefined || end === undefined ? undefined : await revisionsBehind(options, revision, end);
   return {
     source: store.url,
     latest: latest && { verdict: latest.verdict, reason: latest.verdict === "good" ? undefined : latest.reason },
@@ -78,6 +81,17 @@ export async function readBackupStatus(store: ObjectStore, options: StatusOption
     snapshots,
     ...keptBeyondRetention(snapshots),
   };
+}
+
+/** Negative if the cluster lacks revisions that the backup has. */
+async function revisionsBehind(
+  { rereadRevision }: StatusOptions,
+  revision: number,
+  end: SummaryPoint,
+): Promise<number> {
+  if (revision >= end.revision) return revision - end.revision;
+  // The backup may hold writes from after the first reading.
+  return Math.min(0, ((await rereadRevision?.()) ?? Infinity) - end.revision);
 }
 
 async function planLatest(

@@ -315,7 +315,8 @@ async function followChain(
         );
       if (segment.index <= chain.end.index) continue;
       if (!isBefore(chain.end, target)) break;
-      if (segment.first <= chain.end.index + 1) extend(segment, 1, segment.size);
+      if (segment.size === 0) resumesAt = Math.min(resumesAt ?? Infinity, segment.index + 1);
+      else if (segment.first <= chain.end.index + 1) extend(segment, 1, segment.size);
       else resumesAt = Math.min(resumesAt ?? Infinity, segment.first);
     }
     from = SegmentPages.after(page);

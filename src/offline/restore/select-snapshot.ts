@@ -1,7 +1,7 @@
 /** Selects a saved or scheduled snapshot for a restore target. One is used only where no timeline has the target. */
 import { inHistoryOrder, isUnconfirmed, sequenceOf } from "../../backup/backup-order.ts";
 import { type Backup, backupsAmong, isReadableName, parseBackupName } from "../../backup/catalog.ts";
-import { withDamage, withRecord as withReadableRecord } from "../../backup/judgement/evidence.ts";
+import { readTimelinesAt, withDamage, withRecord as withReadableRecord } from "../../backup/judgement/evidence.ts";
 import { isContradicted, judge, type Judgement, type StoredBackup } from "../../backup/judgement/judge.ts";
 import { type Choice, Refusal, refusalOf } from "../../backup/judgement/refusal.ts";
 import type { Base } from "../../backup/repository/keys.ts";
@@ -31,6 +31,8 @@ export interface JudgedSnapshot {
 type Selection = JudgedSnapshot & { readonly warnings: readonly string[] };
 
 const uncertainNamedMax = 5;
+/** The records that are searched for a difference which an earlier release has not passed on. */
+const previousMax = 8;
 
 /** By the times in their names, which have whole seconds. Reads no record. */
 export async function listSavedSnapshots(store: ObjectStore): Promise<SavedSnapshot[]> {
@@ -60,12 +62,15 @@ export async function judgeSnapshot(
   const snapshot = await withReadableRecord(store, all[at]);
   const earlier = snapshot.record?.sequence === undefined ? all.slice(0, at) : [];
   const higher = earlier.findLast(({ revision }) => revision > snapshot.revision);
+  const { rowChecks, retained, differsFrom } = snapshot.record ?? {};
+  const previous = rowChecks === undefined && retained !== undefined ? all.slice(0, at).slice(-previousMax) : [];
   const others: StoredBackup[] = [];
   for (const other of all.toSpliced(at, 1)) {
-    const isRival = other === all[at + 1] || other === higher || other.key === snapshot.record?.differsFrom?.name;
+    const isRival = [all[at + 1], higher, ...previous].includes(other) || other.key === differsFrom?.name;
     others.push(isRival ? await withReadableRecord(store, other) : other);
   }
-  return { snapshot, judgement: judge({ snapshot, others }) };
+  const timelinesAt = await readTimelinesAt(store);
+  return { snapshot, judgement: judge({ snapshot, others, timelines: timelinesAt(snapshot) }) };
 }
 
 /** Reads every record. */
@@ -75,9 +80,11 @@ export async function judgeSnapshots(
 ): Promise<JudgedSnapshot[]> {
   const all: (SavedSnapshot & StoredBackup)[] = [];
   for (const snapshot of await withDamage(store, snapshots)) all.push(await withReadableRecord(store, snapshot));
+  if (all.length === 0) return [];
+  const timelinesAt = await readTimelinesAt(store);
   return all.map((snapshot) => {
     const others = all.filter((other) => other !== snapshot && other.clusterId === snapshot.clusterId);
-    return { snapshot, judgement: judge({ snapshot, others }) };
+    return { snapshot, judgement: judge({ snapshot, others, timelines: timelinesAt(snapshot) }) };
   });
 }
 

@@ -14,7 +14,7 @@ export interface BackupConcern {
 }
 
 export function isLagging({ lag }: Pick<BackupSummary, "lag">): boolean {
-  return lag !== undefined && lag.isContinuous && lag.ms > uploadLagMaxMs;
+  return lag !== undefined && lag.isContinuous && (lag.revisions ?? 0) >= 0 && lag.ms > uploadLagMaxMs;
 }
 
 /** The most severe comes first. */
@@ -30,6 +30,9 @@ export function* concernsOf(summary: BackupSummary, nowMs: number, ageMaxMs: num
       evidence: [latest.reason ?? []].flat(),
       advice,
     };
+  } else if (lag !== undefined && (lag.revisions ?? 0) < 0) {
+    const advice = "If the cluster has lost its data, restore it. After a deliberate restore, take a backup.";
+    yield { isFailure: true, text: `${source} is ahead of the cluster`, evidence: [describeLag(lag)], advice };
   } else if (verification?.hasFailed === true) {
     const evidence = [`it ran at ${utcTime(verification.atMs)}`];
     yield { isFailure: true, text: `the last verification of ${source} failed`, evidence, advice: verify };

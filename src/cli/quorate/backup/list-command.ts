@@ -77,11 +77,11 @@ async function list(invocation: Invocation): Promise<void> {
     const isOwn = [...all, ...timelines.map(({ timeline }) => timeline)].some(
       (each) => each.clusterId === cluster?.clusterId,
     );
-    const { clusterId, revision } = (isOwn ? cluster : undefined) ?? {};
+    const own = (isOwn ? cluster : undefined) ?? { clusterId: undefined, revision: undefined };
     return {
       all,
       timelines,
-      status: await readBackupStatus(store, { clusterId, revision, nowMs: Date.now(), readsBack: false }),
+      status: await readBackupStatus(store, { ...own, nowMs: Date.now(), readsBack: false }),
     };
   });
   const judgements = new Map(status.snapshots.map(({ snapshot, judgement }) => [snapshot.key, judgement]));

@@ -17,6 +17,7 @@ import { wantsJson } from "../output-format.ts";
 import { scanUpstreamFlag } from "../scan-flag.ts";
 import { windowSecondsOf } from "../window-flag.ts";
 import { createBundle } from "./bundle.ts";
+import { currentRevision } from "../backup/named-cluster.ts";
 import { backupDirectoryFlags, readBackups } from "./backup-directory.ts";
 import { observeTwice, ownCertificates } from "./examine.ts";
 import { diagnosisText } from "./text.ts";
@@ -90,7 +91,11 @@ export async function runDoctor(invocation: Invocation, observe: typeof observeT
   const examine = async (): Promise<Severity> => {
     const observation = await observe(inspector, { windowSeconds });
     const revision = Math.max(0, ...observation.members.map(({ status }) => Number(status?.header?.revision ?? 0n)));
-    const cluster = { clusterId: clusterIdOf(observation), revision: revision || undefined };
+    const cluster = {
+      clusterId: clusterIdOf(observation),
+      revision: revision || undefined,
+      rereadRevision: () => currentRevision(context),
+    };
     const options = {
       consistency: await inspector.compare(observation, { scansUpstream: flags.bool(scanUpstreamFlag.name) }),
       maxBackupAgeMs: flags.duration("max-backup-age"),

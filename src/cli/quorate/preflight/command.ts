@@ -28,6 +28,7 @@ import { type Command, type Invocation, takesNoArguments } from "../../shared/co
 import { ConsoleLogger } from "../../shared/console-logger.ts";
 import { CommandFailure, ExitCode } from "../../shared/failure.ts";
 import { hex } from "../../shared/go-number.ts";
+import { currentRevision } from "../backup/named-cluster.ts";
 import { backupDirectoryFlags, readBackups } from "../doctor/backup-directory.ts";
 import { observeTwice, ownCertificates } from "../doctor/examine.ts";
 import { openInspector } from "../inspector.ts";
@@ -123,7 +124,11 @@ async function run(invocation: Invocation): Promise<void> {
   const log = new ConsoleLogger(terminal.error, "preflight/command.ts");
   const age = flags.duration("max-backup-age");
   const header = members.at(0)?.status.header;
-  const cluster = { clusterId: header && hex(header.clusterId), revision: header && Number(header.revision) };
+  const cluster = {
+    clusterId: header && hex(header.clusterId),
+    revision: header && Number(header.revision),
+    rereadRevision: () => currentRevision(context),
+  };
   const directory = flags.text("dir") === "" ? undefined : await readBackups(new NodeDisk(log), flags, cluster);
   const downgrade = target === "" ? [] : [await checkDowngrade(context, endpoints, target)];
   const examined =
