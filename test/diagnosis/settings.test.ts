@@ -40,11 +40,11 @@ test("doctor reports each setting that differs, and each mistake", async () => {
   expect(limitations).toEqual([]);
   const differing = {
     "quota-backend-bytes": -1,
-    "quorate-audit-log": file("audit.log"),
     "election-timeout": 1100,
     "max-request-bytes": 100_000,
     "max-learners": 2,
     "auto-compaction-retention": 1,
+    "quorate-audit-log": file("audit.log"),
     "quorate-backup-schedule": "@yearly",
   };
   const endpoint = await restartWith(
