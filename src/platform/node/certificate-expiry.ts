@@ -63,7 +63,7 @@ export async function servedExpiry(
     const socket = connect({
       ...address,
       ...name,
-      ...handshakeSignatures,
+      ...handshakeSignatures(),
       cert,
       key,
       ciphers,

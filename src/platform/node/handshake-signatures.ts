@@ -14,5 +14,6 @@ const names = [
 ];
 
 /** OpenSSL skips a name after `?` if it lacks the algorithm. BoringSSL, which Bun uses, has no such syntax. */
-export const handshakeSignatures: Pick<SecureContextOptions, "sigalgs"> =
-  "boringssl" in process.versions ? {} : { sigalgs: names.map((name) => `?${name}`).join(":") };
+export function handshakeSignatures(): Pick<SecureContextOptions, "sigalgs"> {
+  return "boringssl" in process.versions ? {} : { sigalgs: names.map((name) => `?${name}`).join(":") };
+}

@@ -210,7 +210,7 @@ async function prepare(material: TlsMaterial, systemRoots: () => readonly Certif
     minVersion: minVersion ?? "TLSv1.2",
     ...(maxVersion === undefined ? {} : { maxVersion }),
     ciphers: `${ciphers ?? defaultTls12Suites}:${tls13Suites}`,
-    ...handshakeSignatures,
+    ...handshakeSignatures(),
     // A resumed session would bypass a new CA file or revocation list.
     secureOptions: constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION,
   });
@@ -224,11 +224,11 @@ async function prepare(material: TlsMaterial, systemRoots: () => readonly Certif
  * Node.js 24, would accept a certificate here and then fail each handshake if its CA has a 1024-bit key.
  * BoringSSL, which Bun uses, has no levels and rejects the option.
  */
-const securityLevels = "boringssl" in process.versions ? [""] : [":@SECLEVEL=1", ":@SECLEVEL=0"];
+const securityLevels = (): string[] => ("boringssl" in process.versions ? [""] : [":@SECLEVEL=1", ":@SECLEVEL=0"]);
 
 function secureContext(options: SecureContextOptions & { readonly ciphers: string }): SecureContext {
   let failure = new Error("no security level");
-  for (const level of securityLevels) {
+  for (const level of securityLevels()) {
     try {
       return createSecureContext({ ...options, ciphers: options.ciphers + level });
     } catch (cause) {
