@@ -22,7 +22,8 @@ test.each(["with-members", "compacted-defragmented"])(
       readFileSync(join(import.meta.dirname, "../../../test/fixtures/snapshots", name, "snapshot.db.gz")),
     );
     writeFileSync(path, original);
-    expect(await drillInPlace(host, path, scratch)).toEqual(await drill(host, path, scratch));
+    const hashOfRestore = () => drill(host, path, scratch).then(({ restoreMs: _, ...hash }) => hash);
+    expect(await drillInPlace(host, path, scratch)).toEqual(await hashOfRestore());
     expect(readFileSync(path).equals(original)).toBe(true);
     expect(readdirSync(directory)).toEqual(["snapshot.db"]);
 
@@ -33,7 +34,7 @@ test.each(["with-members", "compacted-defragmented"])(
       await expect(drillInPlace(host, path, scratch)).rejects.toThrow("expected sha256");
       // A member computes the digest from the corrupt pages.
       writeFileSync(path, Buffer.concat([database, createHash("sha256").update(database).digest()]));
-      const restored = await drill(host, path, scratch).catch(() => undefined);
+      const restored = await hashOfRestore().catch(() => undefined);
       expect(await drillInPlace(host, path, scratch).catch(() => undefined)).toEqual(restored);
       if (restored === undefined) rejected++;
     }
