@@ -22,7 +22,7 @@ test.each(["with-members", "compacted-defragmented"])(
       readFileSync(join(import.meta.dirname, "../../../test/fixtures/snapshots", name, "snapshot.db.gz")),
     );
     writeFileSync(path, original);
-    const hashOfRestore = () => drill(host, path, scratch).then(({ restoreMs: _, ...hash }) => hash);
+    const hashOfRestore = () => drill(host, path, scratch).then((result) => ({ ...result, restoreMs: undefined }));
     expect(await drillInPlace(host, path, scratch)).toEqual(await hashOfRestore());
     expect(readFileSync(path).equals(original)).toBe(true);
     expect(readdirSync(directory)).toEqual(["snapshot.db"]);
