@@ -290,13 +290,15 @@ async function followChain(
   let previous: Segment | undefined;
   /** The first entry after a gap. A longer segment, which is listed later, may still close the gap. */
   let resumesAt: number | undefined;
+  /** The next segment, if it has no bytes. Another one may hold the same entries. */
+  let empty: Segment | undefined;
   const extend = (segment: Segment, count: number, bytes: number): void => {
     chain.beforeEnd = chain.end;
     chain.end = { ...pointOf(segment), revision: Math.max(segment.revision, chain.end.revision) };
     chain.segments += count;
     chain.segmentBytes += bytes;
     previous = segment;
-    resumesAt = undefined;
+    [resumesAt, empty] = [undefined, undefined];
   };
   const skipTo = (segment: Segment): void => {
     const share = (segment.index - chain.end.index) / (chain.end.index - base.index);
@@ -315,13 +317,13 @@ async function followChain(
         );
       if (segment.index <= chain.end.index) continue;
       if (!isBefore(chain.end, target)) break;
-      if (segment.size === 0) resumesAt = Math.min(resumesAt ?? Infinity, segment.index + 1);
-      else if (segment.first <= chain.end.index + 1) extend(segment, 1, segment.size);
-      else resumesAt = Math.min(resumesAt ?? Infinity, segment.first);
+      if (segment.first > chain.end.index + 1) resumesAt = Math.min(resumesAt ?? Infinity, segment.first);
+      else if (segment.size === 0) empty = segment;
+      else extend(segment, 1, segment.size);
     }
     from = SegmentPages.after(page);
     if (from === undefined || count < checkedPages || !isBefore(chain.end, target)) continue;
-    if (resumesAt !== undefined) break;
+    if (resumesAt !== undefined || empty !== undefined) break;
     if (count > checkedPages) continue;
     const destination = await skipDestination(summary, pages, from, target);
     const first = (await pages.from(destination.index)).at(0);
@@ -333,6 +335,10 @@ async function followChain(
   }
   const { end } = chain;
   if (!isBefore(end, target)) return chain;
+  if (empty !== undefined) {
+    const problem = `${store.url}/${empty.key} is truncated, corrupt or foreign: it is empty`;
+    throw new BrokenChainError(problem, id, end, { corrupt: empty });
+  }
   const next = bases.find(({ index, revision }) => index > base.index && revision > end.revision);
   resumesAt ??= next && next.index + 1;
   if (resumesAt !== undefined)
