@@ -28,7 +28,7 @@ export class PlainDataError extends Error {
 /** Where a writer without recipients would store its data. */
 export type PlainWrite =
   | { readonly kind: "snapshot" }
-  /** The writer's timeline, if it has one, and an index near its end. The index only shortens the listing. */
+  /** The writer's timeline, if it has one, and an index near its end. Both only shorten the listing. */
   | { readonly kind: "timeline"; readonly id?: string | undefined; readonly index?: number | undefined };
 
 /** The last snapshot, or the last object of a timeline. */
@@ -45,11 +45,9 @@ export async function requirePlainRepository(
   write: PlainWrite,
   signal?: AbortSignal,
 ): Promise<void> {
+  const snapshot = await lastSnapshot(store, signal).catch(unlessPermanent);
   const reading = timelineEnds(store, write.kind === "timeline" ? write : {}, signal);
   const timelines = (await (write.kind === "snapshot" ? reading.catch(unlessPermanent) : reading)) ?? [];
-  // A snapshot does not stop a timeline that is already plain. That would lose writes, and hide nothing.
-  const isContinued = write.kind === "timeline" && timelines.some(({ id }) => id === write.id);
-  const snapshot = isContinued ? undefined : await lastSnapshot(store, signal).catch(unlessPermanent);
   const own = write.kind === "snapshot" ? (snapshot ?? timelines.at(0)) : timelines.at(0);
   const ends = [...timelines, ...(snapshot === undefined ? [] : [snapshot])];
   const plainMs = Math.max(...ends.filter(({ isEncrypted }) => !isEncrypted).map(({ timeMs }) => timeMs));
@@ -88,15 +86,15 @@ async function timelineEnds(
   store: ObjectStore,
   own: Omit<PlainWrite & { kind: "timeline" }, "kind">,
   signal: AbortSignal | undefined,
-): Promise<(End & { readonly id: string })[]> {
-  const ends: (End & { readonly id: string })[] = [];
+): Promise<End[]> {
+  const ends: End[] = [];
   for (const id of (await listTimelineIds(store, signal)).reverse()) {
     const base = (await listBasesFolder(store, id, signal)).bases.at(-1);
     const fromIndex = (id === own.id ? own.index : undefined) ?? base?.index;
     const head = await findHead(store, id, { fromIndex, signal });
     const end = base !== undefined && base.index >= (head?.index ?? 0) ? base : head;
     if (end === undefined) continue;
-    ends.push({ ...end, id });
+    ends.push(end);
     if (id <= (own.id ?? "")) break;
   }
   return ends;
