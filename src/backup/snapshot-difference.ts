@@ -31,8 +31,9 @@ export async function findDifference(
   const checks = store.get(checksKey(name, "rows"), signal);
   const rows = await compareRows(own, { record: facts, checks }, open?.revision).catch(unlessPermanent);
   if (rows === undefined) return open;
-  if (rows.revision !== undefined)
-    return open ?? (rows.different > rows.equal && rows.different > 1 ? { name } : { name, revision: rows.revision });
+  // Corruption changes single rows. After a restore or an empty volume, the histories have parted for good.
+  const hasParted = rows.different > 1 && rows.different >= rows.equalLater;
+  if (rows.revision !== undefined) return open ?? (hasParted ? { name } : { name, revision: rows.revision });
   // A compaction may have removed the row that differed, and its value may have spread.
   const isBack =
     open?.revision === undefined ? rows.equal > 0 && own.record.revision >= facts.revision : rows.sharesWanted;

@@ -87,6 +87,8 @@ export interface RowComparison {
   /** Counts of rows. A row that one side lacks differs, unless a compaction explains that. */
   readonly equal: number;
   readonly different: number;
+  /** The equal ones after the first that differs. */
+  readonly equalLater: number;
   /** Of the first row that differs. */
   readonly revision: number | undefined;
   /** Whether both have a row of the revision that the caller asked for. */
@@ -96,7 +98,13 @@ export interface RowComparison {
 /** @returns undefined if the checks of either side are missing or corrupt, which says nothing about the backups. */
 export async function compareRows(a: CheckedBackup, b: CheckedBackup, wanted = 0): Promise<RowComparison | undefined> {
   const [left, right] = [new RowCursor(a), new RowCursor(b)];
-  const found = { equal: 0, different: 0, revision: undefined as number | undefined, sharesWanted: false };
+  const found = {
+    equal: 0,
+    different: 0,
+    equalLater: 0,
+    revision: undefined as number | undefined,
+    sharesWanted: false,
+  };
   try {
     for (let order = 0; ;) {
       if (order <= 0) while (!left.advance()) await left.load();
@@ -107,8 +115,10 @@ export async function compareRows(a: CheckedBackup, b: CheckedBackup, wanted = 0
       const lacking = order < 0 ? b.record : a.record;
       if (order !== 0 && (main <= lacking.compactRevision || main > lacking.revision)) continue;
       found.sharesWanted ||= order === 0 && main === wanted;
-      if (order === 0 && left.sub === right.sub && left.check === right.check) found.equal++;
-      else [found.different, found.revision] = [found.different + 1, found.revision ?? main];
+      if (order === 0 && left.sub === right.sub && left.check === right.check) {
+        found.equal++;
+        if (found.different > 0) found.equalLater++;
+      } else [found.different, found.revision] = [found.different + 1, found.revision ?? main];
     }
   } catch (error) {
     if (error instanceof MissingObjectError) return undefined;
