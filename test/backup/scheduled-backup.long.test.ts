@@ -6,6 +6,7 @@ import { Decrypter, generateX25519Identity, identityToRecipient } from "age-encr
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { BackupScheduler } from "../../src/backup/backup-scheduler.ts";
 import type { BackupSettings } from "../../src/backup/backup-settings.ts";
+import { checksKey } from "../../src/backup/catalog.ts";
 import { type BackupTool, createBackupTool } from "../../src/backup/backup-tool.ts";
 import { ChildMemory } from "../../src/backup/child-memory.ts";
 import { type BackupJob, takeBackup } from "../../src/backup/take-backup.ts";
@@ -62,8 +63,10 @@ function settings(changes: Partial<BackupSettings> = {}): BackupSettings {
   };
 }
 
+/** Every file, except the row checks of the backups that exist. */
 function backups(): string[] {
-  return readdirSync(join(folder, "backups")).sort();
+  const names = readdirSync(join(folder, "backups")).sort();
+  return names.filter((name) => !names.some((backup) => name === checksKey(backup, "rows")));
 }
 
 test("backups are taken under concurrent writes, and the newest are retained", async () => {
@@ -77,7 +80,7 @@ test("backups are taken under concurrent writes, and the newest are retained", a
   const names = backups().filter((name) => name.endsWith(".db"));
   expect(names).toHaveLength(2);
   // Each has a record and row checks.
-  expect(backups()).toHaveLength(6);
+  expect(readdirSync(join(folder, "backups"))).toHaveLength(6);
   const listed = runSync(program("quorate"), ["backup", "list", `--dir=${folder}/backups`]).stdout;
   expect(listed).toMatch(/^etcd-\w+-\d{8}T\d{6}Z-r\d+\.db +\d+ .* false +20.* good$/m);
   for (const name of names) {

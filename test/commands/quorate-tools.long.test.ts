@@ -48,8 +48,10 @@ test("a backup is verified, listed, and restorable with etcdutl", () => {
 });
 
 test("backup save -w json prints the record of the file", () => {
-  const { name, removed, ...facts } = JSON.parse(run("quorate", "backup", "save", "--dir=json", "-w=json").stdout);
-  expect(removed).toEqual([]);
+  const { name, removed, verdict, reason, ...facts } = JSON.parse(
+    run("quorate", "backup", "save", "--dir=json", "-w=json").stdout,
+  );
+  expect([removed, verdict, reason]).toEqual([[], "good", expect.any(String)]);
   expect(facts).toEqual(JSON.parse(readFileSync(join(folder, "json", `${name}.json`), "utf8")));
 });
 
@@ -89,7 +91,8 @@ test("an encrypted backup leaves no plaintext, and its identity decrypts it", as
     // The write gives the second backup a different name, even within the same second.
     run("etcdctl", "put", "a", String(round));
   }
-  const names = readdirSync(join(folder, "sealed"));
+  const [rowChecks, ...names] = readdirSync(join(folder, "sealed"));
+  expect(rowChecks).toMatch(/\.rows$/);
   expect(names).toEqual([expect.stringMatching(/\.db\.age$/), expect.stringMatching(/\.db\.age\.json$/)]);
   const decrypter = new Decrypter();
   decrypter.addIdentity(identity);

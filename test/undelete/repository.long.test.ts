@@ -39,7 +39,8 @@ async function startMember(flagsOf: (repository: string) => string[], origin?: O
       "--command-timeout=60s",
     ]);
     closeClients();
-    if (exit !== 0) throw new Error(stderr.toString());
+    // After a restore that keeps the cluster ID, a snapshot is saved, but contradicts the abandoned ones.
+    if (exit !== 0 && !(args[1] === "save" && exit === 3)) throw new Error(stderr.toString());
     return stdout.toString();
   };
   const metric = async (name: string): Promise<number> =>
