@@ -82,7 +82,9 @@ for (const release of releasesOr("3.7")) {
     });
 
     test("a backup of three endpoints shows the prefix that has few keys but most bytes", async () => {
-      expect(await outputOf(backup)).toMatch(/^Saved (\S+) .*\nVerified: [^]*^\1, \d+, [\d.]+ MB, false, \S+Z$/m);
+      expect(await outputOf(backup)).toMatch(
+        /^Saved (\S+) .*\nVerified: [^]*^\1 +\d+ +[\d.]+ MB +false +\S+Z +yes +good$/m,
+      );
       expect(await outputOf("quorate backup list --dir backups -w table")).toMatch(/COMPARED WITH PEERS[^]* yes /);
       expect(await outputOf(space)).toMatch(/^(99|100) % is \/registry\/secrets\/big\/\n/);
       expect(await outputOf(defrag)).toContain(cluster.clientUrl(2));
