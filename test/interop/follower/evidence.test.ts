@@ -120,6 +120,8 @@ describe.skipIf(upstreamEtcd("3.7") === undefined)(titleFor("3.7", "the evidence
     const site = await FollowedCluster.start(requireUpstreamEtcd("3.7").etcd, 3);
     const [member] = site.cluster.members;
     await write(member, "balance", "AMOUNT-1000");
+    // The follower compares the newest write before it starts.
+    await write(member);
     await changeDatabase(site, member, corrupt);
     const follower = await site.follow(member, ["--base-interval=5s"]);
     await compactTwice(member);
