@@ -7,7 +7,7 @@ import { MemberReserve } from "./member-reserve.ts";
 const mebibyte = 1 << 20;
 
 interface Layout {
-  /** The device of `/data`, `/wal` and `/work`. */
+  /** The device of `/data`, `/wal` and `/follower`. */
   readonly devices: readonly [number, number, number];
   /** In MiB, by device. Default: a different large amount on each. */
   readonly free?: readonly number[];
@@ -18,7 +18,7 @@ interface Layout {
 /** Every volume has 5,000 MiB. */
 function reserveOf({ devices, free = [3_000, 3_100, 3_200], files }: Layout): MemberReserve {
   const snap: Layout["files"] = { db: [1_000, 0], ...files };
-  const deviceOf = (path: string): number => devices[["data", "wal", "work"].indexOf(path.split("/")[1])];
+  const deviceOf = (path: string): number => devices[["data", "wal", "follower"].indexOf(path.split("/")[1])];
   const disk = {
     listAsync: () => Promise.resolve(Object.keys(snap)),
     volume: (path: string) =>
@@ -42,28 +42,28 @@ test.each<[string, Layout, number]>([
   ["a larger snapshot", { devices: [0, 0, 0], files: { tmp123: [1_500, 0] } }, 128],
   ["a copy that is left over", { devices: [0, 0, 0], files: { "db.tmp.1": [600, 3_600] } }, 1_128],
 ])("the reserve on a volume with %s", async (_, layout, reserve) => {
-  const shortageAt = (free: number) => reserveOf({ ...layout, free: [free, 3_000] }).shortage("/work");
+  const shortageAt = (free: number) => reserveOf({ ...layout, free: [free, 3_000] }).shortage("/follower");
   expect(await shortageAt(reserve)).toBeUndefined();
   expect((await shortageAt(reserve - 1))?.message).toContain("must stay free for etcd");
 });
 
 test("another device has no reserve, unless it reports the same free space", async () => {
-  expect(await reserveOf({ devices: [0, 0, 1], free: [900, 1] }).shortage("/work")).toBeUndefined();
-  expect(await reserveOf({ devices: [0, 0, 1], free: [900, 900] }).shortage("/work")).toBeDefined();
+  expect(await reserveOf({ devices: [0, 0, 1], free: [900, 1] }).shortage("/follower")).toBeUndefined();
+  expect(await reserveOf({ devices: [0, 0, 1], free: [900, 900] }).shortage("/follower")).toBeDefined();
 });
 
 test("new files need their size besides the reserve", async () => {
   const shared = reserveOf({ devices: [0, 0, 0] });
-  await shared.require("/work", 1_800 * mebibyte);
-  await expect(shared.require("/work", 1_900 * mebibyte)).rejects.toThrow("no space in /work");
+  await shared.require("/follower", 1_800 * mebibyte);
+  await expect(shared.require("/follower", 1_900 * mebibyte)).rejects.toThrow("no space in /follower");
   const separate = reserveOf({ devices: [0, 0, 1] });
-  await separate.require("/work", 3_000 * mebibyte);
-  await expect(separate.require("/work", 3_100 * mebibyte)).rejects.toThrow("no space in /work");
+  await separate.require("/follower", 3_000 * mebibyte);
+  await expect(separate.require("/follower", 3_100 * mebibyte)).rejects.toThrow("no space in /follower");
 });
 
 test("brief files may use the space for the member's copy, until it begins", async () => {
   const shortage = (free: number, brief: number, files: Layout["files"] = {}) =>
-    reserveOf({ devices: [0, 0, 0], free: [free], files }).shortage("/work", brief * mebibyte);
+    reserveOf({ devices: [0, 0, 0], free: [free], files }).shortage("/follower", brief * mebibyte);
   expect(await shortage(528, 600)).toBeUndefined();
   expect(await shortage(527, 600)).toBeDefined();
   expect(await shortage(127, 2_000)).toBeDefined();
@@ -72,7 +72,7 @@ test("brief files may use the space for the member's copy, until it begins", asy
 
 test("a repository leaves the growth of the database and the WAL to the quota, as far as the volume can hold them", async () => {
   const store = (devices: Layout["devices"], size: number, quota: number): Promise<void> =>
-    reserveOf({ devices }).requireLasting("/work/missing/repository", size * mebibyte, quota * mebibyte);
+    reserveOf({ devices }).requireLasting("/follower/missing/repository", size * mebibyte, quota * mebibyte);
   await store([0, 0, 0], 776, 2_048);
   await expect(store([0, 0, 0], 777, 2_048)).rejects.toThrow("to reach its quota");
   await store([0, 0, 0], 800, 3_072);

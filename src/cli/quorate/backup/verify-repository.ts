@@ -111,10 +111,10 @@ async function verifyAll(
     else if (!problems.some(isIdentityProblem)) {
       await record(platform, recordVerification(store, timeline.id, result, platform.clock.now()));
       if (problems.length > 0) continue;
-      const mended = summary.bases.filter(
+      const repaired = summary.bases.filter(
         ({ index, isDamaged }) => isDamaged === true && index >= windows[0].from.index,
       );
-      for (const base of mended)
+      for (const base of repaired)
         await record(platform, store.remove(noteKey(timeline.id, { ...base, kind: "damaged" })));
       const judgement = await judgeEnd({ ...repository, timeline: timeline.id });
       if (judgement !== undefined) print(`  Latest state: ${describeJudgement(judgement)}`);
