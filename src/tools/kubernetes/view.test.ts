@@ -53,7 +53,7 @@ metadata:
 
   test("unknown kinds, unknown fields and fields of another wire type are shown by number", () => {
     const future = protobufObject("future.k8s.io/v9", "Thing", [1, metadata], [2, message([1, "x"], [5, 7], [5, 8])]);
-    expect(viewValue(stored(future)).object).toMatchObject({
+    expect(viewValue(stored(future), { revealSecrets: true }).object).toMatchObject({
       metadata: { name: "web" },
       "#2": { "#1": "x", "#5": [7, 8] },
     });
@@ -152,7 +152,38 @@ describe("Secrets", () => {
   };
   const leak = /hunter|aHVudGVy|68 75 6e/;
 
+  const json = (apiVersion: string, kind: string, fields: object): string =>
+    JSON.stringify({ apiVersion, kind, ...fields });
+  const applied = { metadata: { annotations: { "kubectl.kubernetes.io/last-applied-configuration": "hunter2" } } };
+  const route = (key: string, metadata = {}): string =>
+    json("route.openshift.io/v1", "Route", {
+      metadata,
+      spec: { host: "shop.test", tls: { certificate: "CERT", key } },
+    });
+  const oauth = (kind: string, fields: object): string => json("oauth.openshift.io/v1", kind, fields);
+  const pem = "-----BEGIN EC PRIVATE KEY-----\nhunter2\n";
+  const template = { ...applied, objects: [{ apiVersion: "v1", kind: "Secret", stringData: { a: "hunter2" } }] };
+  const hook = { spec: { triggers: [{ type: "GitHub", github: { secret: "hunter2" } }] } };
+  const tls = message([6, message([3, "hunter2"])]);
+
   test.each([
+    ["a Route's key", route("hunter2"), undefined],
+    ["a Route's key in protobuf", protobufObject("route.openshift.io/v1", "Route", [1, metadata], [2, tls]), undefined],
+    ["a Route's former key", json("route.openshift.io/v1", "Route", applied), undefined],
+    ["a Route's next key", route("", { annotations: { "cert-manager.io/next-private-key": pem } }), undefined],
+    ["a Route that is not an object", "tls:\n  key: hunter2\n", "/openshift.io/routes/shop/web"],
+    [
+      "an OAuthClient",
+      oauth("OAuthClient", { ...applied, secret: "hunter2", additionalSecrets: ["hunter3"] }),
+      undefined,
+    ],
+    ["an OAuthClient without a group", json("v1", "OAuthClient", { secret: "hunter2" }), undefined],
+    ["an access token", oauth("OAuthAccessToken", { authorizeToken: "hunter2", refreshToken: "hunter3" }), undefined],
+    ["an authorization code", oauth("OAuthAuthorizeToken", { codeChallenge: "hunter2" }), undefined],
+    ["a webhook's secret", json("build.openshift.io/v1", "BuildConfig", hook), undefined],
+    ["a Secret in a Template", json("template.openshift.io/v1", "Template", template), undefined],
+    ["a private key in a ConfigMap", json("v1", "ConfigMap", { ...applied, data: { "tls.key": pem } }), undefined],
+    ["a kind without a schema", protobufObject("future.k8s.io/v9", "Thing", [1, metadata], [7, "hunter2"]), undefined],
     ["protobuf", secret("hunter2"), undefined],
     ["compressed", compressed(secret("hunter2")), undefined],
     ["truncated", secret("hunter2").subarray(0, -3), undefined],
@@ -168,6 +199,16 @@ describe("Secrets", () => {
     expect(revealed.raw).toEqual(Buffer.from(value));
   });
 
+  test("the other fields, references and other programs' keys stay visible", () => {
+    expect(formatDiff(diffValues(stored(route("hunter2")), stored(route("hunter3"))))).toContain(
+      '   host: shop.test\n   tls:\n     certificate: CERT\n-    key: "*** (before)"\n+    key: "*** (after)"\n',
+    );
+    const event = json("v1", "Event", { ...applied, involvedObject: { apiVersion: "v1", kind: "Secret", name: "db" } });
+    const plainRoute = json("route.openshift.io/v1", "Route", { spec: { host: "shop.test" } });
+    for (const value of [stored(event), stored(plainRoute), stored("upstream", "/gateway/routes/shop/web")])
+      expect(viewValue(value)).toEqual(viewValue(value, { revealSecrets: true }));
+  });
+
   test("a diff shows which entries changed, but not their values", () => {
     const diff = formatDiff(diffValues(stored(secret("hunter2")), stored(secret("hunter3"))));
     expect(diff).toContain('-  password: "*** (before)"\n+  password: "*** (after)"\n   user: "***"\n');
@@ -179,6 +220,19 @@ describe("diffs", () => {
   test("have context and line numbers", () => {
     expect(formatDiff(diffText("a\nb\nc", "a\nx\nc"))).toBe("@@ -1,3 +1,3 @@\n a\n-b\n+x\n c\n");
     expect(formatDiff(diffText("", "a"))).toBe("@@ -0,0 +1,1 @@\n+a\n");
+  });
+
+  test("show a final line feed that only one side has, and a change after the end of a hex dump", () => {
+    expect(formatDiff(diffText("hello\n", "hello"))).toBe(
+      "@@ -1,1 +1,1 @@\n-hello\n+hello\n\\ No newline at end of value\n",
+    );
+    const long = (last: number): StoredValue => stored(Buffer.alloc(70_000, 0xff).fill(last, 69_999));
+    expect(formatDiff(diffValues(long(1), long(2)))).toMatch(/^\+SHA-256 of the whole value/m);
+  });
+
+  test("are empty only for equal texts", async () => {
+    const text = fc.string({ unit: fc.constantFrom("a", "\\", " ", "\n", "\r"), maxLength: 4 });
+    await fc.assert(fc.property(text, text, (one, other) => (diffText(one, other).length === 0) === (one === other)));
   });
 
   test("show very different texts as replaced", () => {

@@ -1,9 +1,9 @@
-/** What commands and the console show for a stored value. Secrets are masked unless the caller asks for them. */
+/** What commands and the console show for a stored value. Credentials are masked unless the caller asks for them. */
 import { asBuffer } from "../../base/bytes.ts";
 import { humanSize } from "../../base/human-size.ts";
 import { type DecodedValue, decodeValue } from "./decode.ts";
 import { isObject, type Json, type JsonObject, stringAt } from "./json.ts";
-import { type Counterpart, isSecret, isSecretKey, mask, maskSecret } from "./mask.ts";
+import { type Counterpart, isSecretKey, mask, maskObject } from "./mask.ts";
 import { yamlText } from "./yaml.ts";
 
 export interface StoredValue {
@@ -39,7 +39,7 @@ export interface ValueView {
 }
 
 /** A hex dump is five times as large as its input. */
-const dumpBytesMax = 64 * 1024;
+export const dumpBytesMax = 64 * 1024;
 
 /** Never throws. @param counterpart - the other side of a diff. */
 export function viewValue(stored: StoredValue, options: ViewOptions = {}, counterpart?: Counterpart): ValueView {
@@ -57,10 +57,10 @@ export function viewValue(stored: StoredValue, options: ViewOptions = {}, counte
   if ("object" in decoded && isKubernetesObject(decoded.object)) {
     const [apiVersion, kind] = [stringAt(decoded.object, "apiVersion"), stringAt(decoded.object, "kind")];
     const whole = withMetadata(decoded.object, stored.modRevision, options);
-    const isMasked = masks && isSecret(whole);
-    const object = isMasked ? maskSecret(whole, counterpart) : whole;
+    const masked = masks ? maskObject(whole, counterpart) : undefined;
+    const object = masked ?? whole;
     const view = { ...common, label: `${apiVersion} ${kind}, ${label}`, apiVersion, kind, object };
-    return { ...view, text: yamlText(object), ...(isMasked ? withheld : {}) };
+    return { ...view, text: yamlText(object), ...(masked && withheld) };
   }
   const problem = "problem" in decoded ? decoded.problem : undefined;
   const described = { ...common, label, ...(problem === undefined ? {} : { problem }) };
