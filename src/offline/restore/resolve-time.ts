@@ -14,6 +14,8 @@ export interface ResolvedTime {
   readonly point: Point;
   /** The segment that may hold further writes up to the time, if it is encrypted and there is no identity. */
   readonly unread: Segment | undefined;
+  /** The next writes have no times, so they may precede the time too. */
+  readonly isUntimed: boolean;
   readonly warnings: readonly string[];
 }
 
@@ -75,7 +77,8 @@ export async function resolveTime(
       `the writes after revision ${point.revision} were uploaded without their times: they were made before ` +
         `${formatTime(following.timeMs)}, possibly before ${formatTime(timeMs)}, and are not included; select them with --to-revision`,
     );
-  return { point, unread: isUnread ? next : undefined, warnings };
+  const isUntimed = marks.some(({ index, revision }) => index <= untimedIndex && revision > point.revision);
+  return { point, unread: isUnread ? next : undefined, isUntimed, warnings };
 }
 
 function clockWarning(timeMs: number, chosen: Point, all: readonly Point[]): string {

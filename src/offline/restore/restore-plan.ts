@@ -43,6 +43,8 @@ export interface RestorePlan extends Route {
   readonly revision: number | undefined;
   /** Whether the backup ends before the target, so that later writes may be missing from it. */
   readonly isLatest: boolean;
+  /** The target is a time, and the next writes were uploaded without theirs. */
+  readonly isUntimed?: boolean;
   /** The highest revision in the whole repository. Clients may have seen it. */
   readonly highestRevision: number;
 }
@@ -171,7 +173,7 @@ async function planInTimeline(
   const pages = new SegmentPages(repository.store, timeline.id);
   const common = { target, timeline, clusterId: timeline.clusterId };
   if (target.kind === "time") {
-    const { point, unread, warnings } = await resolveTime(repository, summary, pages, target.timeMs);
+    const { point, unread, isUntimed, warnings } = await resolveTime(repository, summary, pages, target.timeMs);
     const plan = await planPosition(repository, examined, pages, { kind: "index", index: point.index }, start);
     const exact = unread === undefined ? { toIndex: point.index, revision: point.revision } : undefined;
     const range = unread === undefined ? {} : { beforeEnd: point, end: pointOf(unread) };
@@ -181,6 +183,7 @@ async function planInTimeline(
       ...range,
       toIndex: exact?.toIndex,
       revision: exact?.revision,
+      isUntimed,
       isLatest: point.index >= (summary.head?.index ?? 0),
       warnings: [...plan.warnings, ...warnings],
     };

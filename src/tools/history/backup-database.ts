@@ -2,22 +2,22 @@
 import { refusalOf } from "../../backup/judgement/refusal.ts";
 import type { Repository } from "../../backup/repository/repository.ts";
 import type { SortSpace } from "../../offline/inspect/key-sorter.ts";
-import { materialize } from "../../offline/restore/materialize.ts";
+import { withUnlinkedPath } from "../../offline/inspect/temporary-files.ts";
+import { materialize, type MaterializeOptions } from "../../offline/restore/materialize.ts";
 import { openBase } from "../../offline/restore/open-base.ts";
 import { planRestore, type RestorePlan } from "../../offline/restore/restore-plan.ts";
 import { isSelected } from "../../offline/restore/select-base.ts";
 import { judgeSnapshot, listSavedSnapshots } from "../../offline/restore/select-snapshot.ts";
 import { isVolumeFull } from "../../platform/file-error.ts";
 import type { Platform } from "../../platform/platform.ts";
-import { tryRemoveAsync } from "../../platform/try-remove.ts";
 import { BoltDb } from "../../storage/bbolt/db.ts";
 import type { Tx } from "../../storage/bbolt/tx.ts";
 import type { Span } from "./spans.ts";
 
-export interface BackupDatabaseOptions {
+export interface BackupDatabaseOptions extends Pick<MaterializeOptions, "onProgress"> {
   readonly platform: Platform;
   readonly repository: Repository;
-  /** A file that does not exist yet. The caller removes it. */
+  /** A file that does not exist yet. It is unlinked before anything is written. */
   readonly path: string;
   /** Progress and warnings. */
   readonly report: (message: string) => void;
@@ -31,7 +31,8 @@ export class BackupDatabase {
 
   /** @param space - its users move to memory if the database does not fit. */
   constructor(options: BackupDatabaseOptions, space: SortSpace) {
-    this.#options = options;
+    const { platform, path } = options;
+    this.#options = { ...options, platform: { ...platform, disk: withUnlinkedPath(platform.disk, path) } };
     this.#space = space;
   }
 
@@ -67,8 +68,8 @@ export class BackupDatabase {
   }
 
   openPlan(plan: RestorePlan, source?: string): Promise<Tx> {
-    const { platform, repository, path, report } = this.#options;
-    const options = { path, keepHistory: true, onWarning: report };
+    const { platform, repository, path, report, onProgress } = this.#options;
+    const options = { path, keepHistory: true, onWarning: report, onProgress };
     return this.#load(source, plan.revision, () => materialize(platform, repository, plan, options));
   }
 
@@ -76,12 +77,12 @@ export class BackupDatabase {
     this.#loaded?.tx.rollback();
     this.#loaded?.db.close();
     this.#loaded = undefined;
+    this.#options.platform.disk.remove(this.#options.path);
   }
 
   async #load(source: string | undefined, revision: number | undefined, build: () => Promise<unknown>): Promise<Tx> {
     const { platform, path, report } = this.#options;
     this.close();
-    await tryRemoveAsync(platform.disk, path);
     report(`Reading the backup up to revision ${revision}`);
     try {
       await build();

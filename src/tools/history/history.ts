@@ -54,6 +54,16 @@ export async function historyBefore(archive: Archive, oldest: bigint): Promise<H
   return history === undefined || history.oldest < oldest ? history : archive.historyUpTo(oldest - 1n);
 }
 
+/** The part of a history from `since` to `until`. */
+export function narrowed(history: History, since: bigint, until: bigint): History {
+  return {
+    oldest: since > history.oldest ? since : history.oldest,
+    newest: until < history.newest ? until : history.newest,
+    read: (...args) => history.read(...args),
+    replay: (...args) => history.replay(...args),
+  };
+}
+
 export function prefixRange(prefix: Uint8Array): KeyRange {
   return { key: prefix.length === 0 ? Uint8Array.of(0) : prefix, rangeEnd: prefixEnd(prefix) };
 }

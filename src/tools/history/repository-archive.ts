@@ -3,20 +3,29 @@
  * history with the same revisions. So a backup is used only as far as no later backup supersedes it, and only if it leads to the
  * cluster's keys, or to those of the newer backup that was read before it.
  */
+import { formatTime } from "../../backup/repository/repository.ts";
+import type { TimelineSummary } from "../../backup/repository/timeline-summary.ts";
 import { isClientError } from "../../client/client-error.ts";
 import type { SortSpace } from "../../offline/inspect/key-sorter.ts";
 import { unlinkedFiles } from "../../offline/inspect/temporary-files.ts";
-import { planRestore } from "../../offline/restore/restore-plan.ts";
+import { planRestore, type RestorePlan, type RestoreTarget } from "../../offline/restore/restore-plan.ts";
+import { sleep } from "../../platform/sleep.ts";
 import { reasons } from "../../wire/errors.ts";
 import { BackupDatabase, type BackupDatabaseOptions } from "./backup-database.ts";
 import { type Checkpoint, leadsTo, readCheckpoint } from "./checkpoint.ts";
+import { findUncovered } from "./covered-time.ts";
 import { FileHistory } from "./file-history.ts";
 import { type Archive, type History, type KeyRange, prefixRange } from "./history.ts";
 import { findForks, type Fork, listSpans, type Span, type Spans } from "./spans.ts";
+import { WriteTimes } from "./write-times.ts";
+
+type Cluster = History & { readonly clusterId: bigint };
 
 export interface RepositoryArchiveOptions extends BackupDatabaseOptions {
   /** Backups of other clusters and histories are ignored, unless the repository is restricted to a timeline or cluster. */
-  readonly cluster: History & { readonly clusterId: bigint };
+  readonly cluster: Cluster | undefined;
+  /** Without `cluster`: opens one that may confirm the end of the backup. */
+  readonly openWitness?: (() => Promise<Cluster | undefined>) | undefined;
   /** The keys that are compared with the cluster if the user may not read all keys. */
   readonly range: KeyRange;
 }
@@ -30,6 +39,18 @@ interface Piece {
   readonly newest: number;
 }
 
+interface TimePlan {
+  readonly plan: RestorePlan;
+  readonly revision: bigint;
+  /** Of its span. */
+  readonly name: string;
+  readonly isSuperseded: boolean;
+}
+
+/** A working backup lags by about a second, so a time after its end is tried again. */
+const uploadWaitMs = 1_000;
+const uploadWaitsMax = 3;
+
 const allKeys = prefixRange(new Uint8Array());
 
 export class RepositoryArchive implements Archive {
@@ -39,6 +60,10 @@ export class RepositoryArchive implements Archive {
   readonly space: SortSpace;
   readonly #options: RepositoryArchiveOptions;
   readonly #database: BackupDatabase;
+  readonly #warned = new Set<string>();
+  readonly #times = new Map<TimelineSummary, WriteTimes>();
+  /** Hex. Without a cluster or a flag, the first plan decides. */
+  #clusterId: string | undefined;
   #spans: Spans | undefined;
   #forks: ReadonlyMap<Span, Fork> = new Map();
   /** The last usable revision of each span that was examined; 0 if there is none. */
@@ -53,13 +78,20 @@ export class RepositoryArchive implements Archive {
 
   constructor(options: RepositoryArchiveOptions) {
     this.#options = options;
+    this.#clusterId = options.repository.clusterId ?? options.cluster?.clusterId.toString(16);
     this.space = { createFile: unlinkedFiles(options.platform.disk, `${options.path}.keys`), users: new Set() };
     this.#database = new BackupDatabase(options, this.space);
   }
 
+  /** Whether the user has named a timeline or another cluster, whose revisions the running cluster may have used again. */
+  get selectsOtherHistory(): boolean {
+    const { repository, cluster } = this.#options;
+    return repository.timeline !== undefined || this.#clusterId !== cluster?.clusterId.toString(16);
+  }
+
   async historyUpTo(revision: bigint): Promise<History | undefined> {
     const wanted = Number(revision);
-    const { own } = (this.#spans ??= await this.#listSpans());
+    const { own } = await this.#listed();
     const tooNew = new Set<Span>();
     // Each round returns, or excludes a span or a part of one.
     for (;;) {
@@ -85,30 +117,99 @@ export class RepositoryArchive implements Archive {
   }
 
   /**
+   * The first history that has a revision after `since` and none after `until`. It ends at the next base at the latest.
+   *
+   * @param mayBeEmpty - it may also end at `since`.
+   */
+  async historyFrom(since: bigint, until: bigint, mayBeEmpty: boolean): Promise<History | undefined> {
+    const { own } = await this.#listed();
+    const first = mayBeEmpty ? since : since + 1n;
+    const ends = own.flatMap((span) => {
+      const bases = span.summary?.bases.map(({ revision }) => revision) ?? [];
+      const limit = this.#limitOf(span);
+      return [...bases.filter((revision) => revision > since && revision > span.from && revision < limit), limit];
+    });
+    const wanted = new Set(ends.filter((end) => end >= first).map((end) => Math.min(end, Number(until))));
+    for (const end of [...wanted].sort((a, b) => a - b)) {
+      const history = await this.historyUpTo(BigInt(end));
+      if (history !== undefined && history.newest >= first) return history;
+    }
+    return undefined;
+  }
+
+  /**
    * The history that ends with the last revision at or before a time, even if a restore has abandoned it since.
    *
-   * @throws {Error} if the repository does not cover the time.
+   * @throws {UncoveredTimeError}
    */
   async historyAtTime(timeMs: number): Promise<History> {
-    const { repository, cluster, report } = this.#options;
-    const plan = await planRestore(repository, { kind: "time", timeMs }, "nearest");
-    if (!this.#isOwn(plan)) throw this.#foreignClusterError([plan.clusterId]);
-    for (const warning of plan.warnings) report(`Warning: ${warning}`);
-    if (plan.revision === undefined) throw new Error("the repository is encrypted; pass --identity-file");
-    const revision = BigInt(plan.revision);
-    const checkpoint = revision > cluster.newest ? undefined : await this.#readCluster(revision);
+    const { cluster } = this.#options;
+    const { plan, revision, name, isSuperseded } = await this.#planTime(timeMs);
+    const checkpoint = revision > (cluster?.newest ?? 0n) ? undefined : await this.#readCluster(revision);
     const history = new FileHistory(await this.#database.openPlan(plan), this.space, revision);
-    const name = plan.timeline === undefined ? plan.base.key : `timeline ${plan.timeline.id}`;
-    this.#spans ??= await this.#listSpans();
-    const fork = [...this.#forks].find(([span]) => span.name === name)?.[1];
-    const isSuperseded = fork !== undefined && (fork.revision ?? 0) < revision;
-    if (isSuperseded || checkpoint === undefined || !(await leadsTo(history, checkpoint))) this.#doubtHistory(name);
+    const isContinued = !isSuperseded && checkpoint !== undefined && (await leadsTo(history, checkpoint));
+    if (cluster !== undefined && !isContinued) this.#doubtHistory(name);
     return history;
+  }
+
+  /** @throws {UncoveredTimeError} @throws {Error} if a restore has abandoned the revision, so that its number is ambiguous. */
+  async revisionAt(timeMs: number): Promise<bigint> {
+    const { plan, revision, name, isSuperseded } = await this.#planTime(timeMs);
+    if (!isSuperseded) return revision;
+    const advice = plan.timeline === undefined ? "" : `; to read it, pass --timeline ${plan.timeline.id}`;
+    throw new Error(`${formatTime(timeMs)} lies in ${name}, which a restore has abandoned${advice}`);
+  }
+
+  /** The last revision of the backup. */
+  async newest(): Promise<bigint> {
+    const plan = await this.#plan({ kind: "latest" });
+    return BigInt(plan.revision ?? plan.end.revision);
+  }
+
+  async timeOf(revision: bigint): Promise<number | undefined> {
+    const { own } = await this.#listed();
+    const timelines = own.filter((span) => span.summary !== undefined && revision <= this.#limitOf(span));
+    // A timeline's first segment may precede its first base.
+    const summary = (timelines.findLast((span) => span.from < revision) ?? timelines.at(0))?.summary;
+    if (summary === undefined) return undefined;
+    const { repository } = this.#options;
+    return this.#times.getOrInsertComputed(summary, () => new WriteTimes(repository, summary)).timeOf(Number(revision));
   }
 
   close(): void {
     for (const { keys } of this.#checkpoints) keys.close();
     this.#database.close();
+  }
+
+  async #plan(target: RestoreTarget): Promise<RestorePlan> {
+    const plan = await planRestore(this.#options.repository, target, "nearest");
+    this.#clusterId ??= plan.clusterId;
+    if (!this.#isOwn(plan)) throw this.#foreignClusterError([plan.clusterId]);
+    return plan;
+  }
+
+  async #planTime(timeMs: number): Promise<TimePlan> {
+    const { platform, cluster, openWitness } = this.#options;
+    for (let attempt = 1; ; attempt++) {
+      const plan = await this.#plan({ kind: "time", timeMs });
+      if (plan.revision === undefined) throw new Error("the repository is encrypted; pass --identity-file");
+      let current: bigint | undefined;
+      const clusterRevision = async (): Promise<bigint | undefined> => {
+        const witness = cluster ?? (await openWitness?.());
+        return (current = witness?.clusterId.toString(16) === plan.clusterId ? witness.newest : undefined);
+      };
+      const refusal = await findUncovered(plan, timeMs, { spans: (await this.#listed()).own, clusterRevision });
+      if (refusal === undefined) {
+        for (const warning of plan.warnings) this.#warn(warning);
+        const name = plan.timeline === undefined ? plan.base.key : `timeline ${plan.timeline.id}`;
+        const fork = [...this.#forks].find(([span]) => span.name === name)?.[1];
+        const isSuperseded = fork !== undefined && (fork.revision ?? 0) < plan.revision;
+        return { plan, revision: BigInt(plan.revision), name, isSuperseded };
+      }
+      if (current === undefined || plan.timeline === undefined || attempt > uploadWaitsMax) throw refusal;
+      await sleep(platform.clock, uploadWaitMs);
+      if (this.#pieces.length === 0) this.#spans = undefined;
+    }
   }
 
   /** The result is valid until the next call, or for as long as it is `#checkpoint`. */
@@ -174,7 +275,7 @@ export class RepositoryArchive implements Archive {
     if (checkpoint !== undefined && history.oldest <= checkpoint.revision && !(await leadsTo(history, checkpoint))) {
       if (repository.timeline === undefined) return this.#reject(span);
       this.#doubtHistory(span.name);
-    } else if (span.snapshot !== undefined && span.to > cluster.newest && limit === span.to) {
+    } else if (span.snapshot !== undefined && span.to > (cluster?.newest ?? Infinity) && limit === span.to) {
       this.#doubt(
         `${span.name} is ahead of the cluster, so a restore has abandoned its last revisions. Only those up to ${revision} are used.`,
       );
@@ -185,7 +286,7 @@ export class RepositoryArchive implements Archive {
     }
     const piece = { span, target, oldest: Number(history.oldest), newest: Math.min(revision, limit) };
     this.#pieces.push(piece);
-    const isOldest = history.oldest < (this.#checkpoint?.revision ?? cluster.oldest);
+    const isOldest = history.oldest < (this.#checkpoint?.revision ?? cluster?.oldest ?? Infinity);
     if (isOldest && this.#spans?.own.length !== 1)
       this.#checkpoint = await this.#readCheckpoint(history, allKeys, history.oldest);
     return piece;
@@ -208,8 +309,9 @@ export class RepositoryArchive implements Archive {
   }
 
   /** The cluster's keys at the revision that is closest to the given one. */
-  async #readCluster(revision: bigint, writtenBy = revision): Promise<Checkpoint> {
+  async #readCluster(revision: bigint, writtenBy = revision): Promise<Checkpoint | undefined> {
     const { cluster, range } = this.#options;
+    if (cluster === undefined) return undefined;
     const at = revision < cluster.oldest ? cluster.oldest : revision > cluster.newest ? cluster.newest : revision;
     try {
       return await this.#readCheckpoint(cluster, allKeys, at, writtenBy);
@@ -232,11 +334,17 @@ export class RepositoryArchive implements Archive {
   }
 
   #warn(message: string): void {
-    this.#options.report(`Warning: ${message}`);
+    if (!this.#warned.has(message)) this.#options.report(`Warning: ${message}`);
+    this.#warned.add(message);
+  }
+
+  async #listed(): Promise<Spans> {
+    return (this.#spans ??= await this.#listSpans());
   }
 
   async #listSpans(): Promise<Spans> {
     const { repository } = this.#options;
+    if (this.#clusterId === undefined && repository.timeline === undefined) await this.#plan({ kind: "latest" });
     const others = new Set<string>();
     const spans = await listSpans(repository, (backup) => {
       if (!this.#isOwn(backup)) others.add(backup.clusterId);
@@ -253,16 +361,15 @@ export class RepositoryArchive implements Archive {
   }
 
   #isOwn({ clusterId }: { readonly clusterId: string }): boolean {
-    const { repository, cluster } = this.#options;
-    if (repository.clusterId !== undefined) return clusterId === repository.clusterId;
-    return repository.timeline !== undefined || BigInt(`0x${clusterId}`) === cluster.clusterId;
+    const { repository } = this.#options;
+    return (repository.timeline !== undefined && repository.clusterId === undefined) || clusterId === this.#clusterId;
   }
 
   #foreignClusterError(others: readonly string[]): Error {
     const { repository, cluster } = this.#options;
     const { store, clusterId } = repository;
-    const wanted =
-      clusterId === undefined ? `this cluster (${cluster.clusterId.toString(16)})` : `cluster ${clusterId}`;
+    const isRunning = clusterId === undefined && cluster !== undefined;
+    const wanted = isRunning ? `this cluster (${this.#clusterId})` : `cluster ${this.#clusterId}`;
     if (others.length === 0) return new Error(`${store.url} holds no restorable backup of ${wanted}`);
     return new Error(`the backup in ${store.url} is not of ${wanted}; to use it, pass ${clusterFlags(others)}`);
   }

@@ -1,0 +1,97 @@
+/** Opens the history that a command reads: the cluster's, that of `--from`, or both. */
+import { randomUUID } from "node:crypto";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { messageOf } from "../../../base/errors.ts";
+import { parseUserTime } from "../../../base/user-time.ts";
+import { NodeDisk } from "../../../platform/node/disk.ts";
+import { mute } from "../../../platform/quiet-logger.ts";
+import type { ClusterHistory } from "../../../tools/history/cluster-history.ts";
+import type { KeyRange } from "../../../tools/history/history.ts";
+import { Past } from "../../../tools/history/past.ts";
+import { RepositoryArchive } from "../../../tools/history/repository-archive.ts";
+import { createNodePlatform } from "../../../platform/node/index.ts";
+import type { Invocation } from "../../shared/command.ts";
+import { badArguments } from "../../shared/failure.ts";
+import { temporaryFilesIn } from "../../shared/snapshot-database.ts";
+import { withRepository } from "../backup/repository-flags.ts";
+import { clusterIdOf } from "../restore/run.ts";
+import { archiveFlags } from "./archive-flags.ts";
+
+export interface PastOptions {
+  /** The keys that the command reads. */
+  readonly range: KeyRange;
+  readonly openCluster: () => Promise<ClusterHistory>;
+  /**
+   * The cluster's part if `--from` is given. `required` is the default. `optional`: the backup is read alone if the cluster is
+   * unreachable. `witness`: the backup is read alone, and the cluster only confirms that it is complete.
+   */
+  readonly cluster?: "required" | "optional" | "witness";
+  /** Receives progress and warnings. Default: standard error. */
+  readonly report?: (message: string) => void;
+}
+
+/** Tolerates clocks that differ between machines. */
+const futureMsMax = 60_000;
+
+/** The command declares {@link archiveFlags}. */
+export async function withPast<Result>(
+  { flags, terminal }: Pick<Invocation, "flags" | "terminal">,
+  options: PastOptions,
+  use: (past: Past) => Promise<Result>,
+): Promise<Result> {
+  const { range, openCluster, report = (message) => terminal.error.write(`${message}\n`) } = options;
+  const nowMs = Date.now();
+  if (!flags.changed("from")) {
+    const stray = archiveFlags.find(({ name }) => flags.changed(name));
+    if (stray !== undefined) throw badArguments(`--${stray.name} needs --from`);
+    const space = { createFile: temporaryFilesIn(new NodeDisk(mute), [tmpdir()]) };
+    return use(new Past({ cluster: await openCluster(), archive: undefined, space, nowMs }));
+  }
+  const clusterId = clusterIdOf(flags);
+  const role = options.cluster ?? "required";
+  const cluster =
+    role === "witness"
+      ? undefined
+      : await openCluster().catch((error: unknown) => {
+          if (role === "required") throw error;
+          report(`Warning: only the backup is read, because the cluster cannot be: ${messageOf(error)}`);
+          return undefined;
+        });
+  const platform = createNodePlatform({ log: mute });
+  return withRepository(flags.text("from"), flags, platform, async (repository) => {
+    const archive = new RepositoryArchive({
+      platform,
+      repository: { ...repository, clusterId },
+      cluster,
+      openWitness: role === "witness" ? () => openCluster().catch(() => undefined) : undefined,
+      range,
+      path: join(tmpdir(), `.quorate-${randomUUID()}`),
+      report,
+      onProgress: ({ done, total }) => terminal.progress?.show(done, total),
+    });
+    try {
+      return await use(new Past({ cluster, archive, space: archive.space, nowMs }));
+    } finally {
+      archive.close();
+    }
+  });
+}
+
+/** Reads a time for {@link Past}, and prints how it was understood. `now` is Infinity. Undefined if the flag is not given. */
+export function timeOfFlag(
+  { flags, terminal }: Pick<Invocation, "flags" | "terminal">,
+  name: string,
+): number | undefined {
+  if (!flags.changed(name)) return undefined;
+  const nowMs = Date.now();
+  try {
+    const { ms, zone } = parseUserTime(flags.text(name), nowMs);
+    const time = `${new Date(ms).toISOString()} (read in ${zone})`;
+    if (ms > nowMs + futureMsMax) throw new Error(`${time} is in the future`);
+    terminal.error.write(`--${name} is ${time}.\n`);
+    return ms >= nowMs ? Infinity : ms;
+  } catch (error) {
+    throw badArguments(`--${name}: ${messageOf(error)}`);
+  }
+}
