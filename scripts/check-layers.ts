@@ -78,6 +78,7 @@ const asynchronousCoreFiles = ["base/failpoint-path.ts", "base/failpoints.ts", "
 const purePackages = [
   "@bufbuild/protobuf/wire",
   "@exodus/bytes/encoding-lite.js",
+  "@noble/ciphers/salsa.js",
   "cborg",
   "diff",
   "temporal-polyfill",
@@ -87,6 +88,7 @@ const pureModules = ["buffer", "events", "stream", "stream/promises", "string_de
 const pureExports: Record<string, string[]> = {
   crypto: [
     "constants",
+    "createDecipheriv",
     "createHash",
     "createHmac",
     "timingSafeEqual",

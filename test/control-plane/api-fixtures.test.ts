@@ -19,11 +19,14 @@ function fixtures(version: string): { name: string; json: object; yaml: string; 
   });
 }
 
-test.each(["v0.37.4", "v0.34.13"])("every stored kind of %s decodes to its JSON and YAML fixture", (version) => {
-  const all = fixtures(version);
-  expect(all.length).toBeGreaterThan(150);
-  for (const { name, json, yaml, view } of all) {
-    expect.soft(view.object, name).toEqual(json);
-    expect.soft(view.text, name).toBe(yaml);
-  }
-});
+test.each(["v0.38.0", "v0.37.4", "v0.34.13"])(
+  "every stored kind of %s decodes to its JSON and YAML fixture",
+  (version) => {
+    const all = fixtures(version);
+    expect(all.length).toBeGreaterThan(150);
+    for (const { name, json, yaml, view } of all) {
+      expect.soft(view.object, name).toEqual(json);
+      expect.soft(view.text, name).toBe(yaml);
+    }
+  },
+);

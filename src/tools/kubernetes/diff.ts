@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import { structuredPatch, type StructuredPatchHunk } from "diff";
 import { equalBytes } from "../../base/bytes.ts";
-import { decodeValue } from "./decode.ts";
+import { decodeStored } from "./decode.ts";
 import { dumpBytesMax, type StoredValue, type ViewOptions, viewValue } from "./view.ts";
 
 export interface DiffLine {
@@ -44,7 +44,7 @@ function sideText(
   options: ViewOptions,
 ): string {
   if (side === undefined) return "";
-  const decoded = other === undefined ? undefined : decodeValue(other.value);
+  const decoded = other === undefined ? undefined : decodeStored(other, options.decryptor);
   const counterpart = decoded && { object: "object" in decoded ? decoded.object : undefined, suffix };
   const view = viewValue({ ...side, modRevision: 0n }, options, counterpart);
   const digest = (): string => createHash("sha256").update(side.value).digest("hex").slice(0, 12);

@@ -1,7 +1,8 @@
 /** What commands and the console show for a stored value. Credentials are masked unless the caller asks for them. */
 import { asBuffer } from "../../base/bytes.ts";
 import { humanSize } from "../../base/human-size.ts";
-import { type DecodedValue, decodeValue } from "./decode.ts";
+import { type DecodedValue, decodeStored } from "./decode.ts";
+import type { Decryptor } from "./encryption-config.ts";
 import { isObject, type Json, type JsonObject, stringAt } from "./json.ts";
 import { type Counterpart, isSecretKey, mask, maskObject } from "./mask.ts";
 import { yamlText } from "./yaml.ts";
@@ -16,6 +17,7 @@ export interface StoredValue {
 export interface ViewOptions {
   readonly revealSecrets?: boolean;
   readonly showManagedFields?: boolean;
+  readonly decryptor?: Decryptor | undefined;
 }
 
 export interface ValueView {
@@ -34,7 +36,7 @@ export interface ValueView {
   readonly isMasked: boolean;
   /** The stored bytes; undefined while they hold something that is masked. */
   readonly raw: Uint8Array | undefined;
-  /** Why a value with the signature of a Kubernetes format could not be decoded. */
+  /** Why a value with the signature of a Kubernetes format could not be decoded or decrypted. */
   readonly problem?: string;
 }
 
@@ -43,16 +45,18 @@ export const dumpBytesMax = 64 * 1024;
 
 /** Never throws. @param counterpart - the other side of a diff. */
 export function viewValue(stored: StoredValue, options: ViewOptions = {}, counterpart?: Counterpart): ValueView {
-  const decoded = decodeValue(stored.value);
+  const decoded = decodeStored(stored, options.decryptor);
   const { format, isCompressed } = decoded;
   const size = stored.value.length;
   const common = { format, size, isCompressed, isMasked: false, raw: stored.value };
-  const label = `${format}${isCompressed ? ", compressed" : ""}, ${humanSize(size)}`;
+  const cipher = decoded.decrypted && `, decrypted (${decoded.decrypted.provider}, key ${decoded.decrypted.keyName})`;
+  const label = `${format}${isCompressed ? ", compressed" : ""}${cipher ?? ""}, ${humanSize(size)}`;
   const withheld = { isMasked: true, raw: undefined };
   const masks = options.revealSecrets !== true;
   if (format === "encrypted") {
     const origin = `${decoded.provider}, key ${decoded.keyName}`;
-    return { ...common, label: `encrypted at rest (${origin}), ${humanSize(size)}`, text: "" };
+    const failure = decoded.problem === undefined ? {} : { problem: decoded.problem };
+    return { ...common, ...failure, label: `encrypted at rest (${origin}), ${humanSize(size)}`, text: "" };
   }
   if ("object" in decoded && isKubernetesObject(decoded.object)) {
     const [apiVersion, kind] = [stringAt(decoded.object, "apiVersion"), stringAt(decoded.object, "kind")];

@@ -10,8 +10,9 @@ import { bytesOf } from "../../../base/escaped-bytes.ts";
 import type { Invocation } from "../../shared/command.ts";
 import { badArguments } from "../../shared/failure.ts";
 import { openSnapshotFile } from "./snapshot-file.ts";
-import { keyFields, shownKey, viewOptions, wantsJson } from "./value-flags.ts";
+import { keyFields, shownKey, wantsJson } from "./value-flags.ts";
 import { valueFields } from "./value-json.ts";
+import { viewOptions } from "./view-options.ts";
 
 export async function runGet(invocation: Invocation): Promise<void> {
   const { args, flags, terminal } = invocation;

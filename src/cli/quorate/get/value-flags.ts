@@ -1,17 +1,21 @@
 /** Flags and output shared by the commands that show stored keys and values. */
 import { asBuffer } from "../../../base/bytes.ts";
 import { printableKey } from "../../../base/printable-key.ts";
-import type { ViewOptions } from "../../../tools/kubernetes/view.ts";
-import type { FlagSet, FlagSpec } from "../../shared/flags.ts";
+import type { FlagSpec } from "../../shared/flags.ts";
+
+export const encryptionConfigFlag: FlagSpec = {
+  name: "encryption-config",
+  completes: "file",
+  type: "string",
+  initial: "",
+  usage: "the API server's --encryption-provider-config file, to decrypt values",
+};
 
 export const valueFlags: readonly FlagSpec[] = [
   { name: "show-secrets", type: "bool", initial: false, usage: "show the contents of Kubernetes Secrets" },
   { name: "show-managed-fields", type: "bool", initial: false, usage: "show metadata.managedFields" },
+  encryptionConfigFlag,
 ];
-
-export function viewOptions(flags: FlagSet): ViewOptions {
-  return { revealSecrets: flags.bool("show-secrets"), showManagedFields: flags.bool("show-managed-fields") };
-}
 
 export { wantsJson } from "../output-format.ts";
 

@@ -15,8 +15,9 @@ import { openContext } from "../../etcdctl/connect.ts";
 import { bytesOf } from "../../../base/escaped-bytes.ts";
 import type { Invocation } from "../../shared/command.ts";
 import { badArguments } from "../../shared/failure.ts";
-import { keyFields, shownKey, viewOptions, wantsJson } from "../get/value-flags.ts";
+import { keyFields, shownKey, wantsJson } from "../get/value-flags.ts";
 import { valueFields } from "../get/value-json.ts";
+import { viewOptions } from "../get/view-options.ts";
 import { withArchive } from "./archive.ts";
 
 /** All listed versions are held in memory. */
