@@ -10,7 +10,7 @@ export const getCommand: Command = {
   description:
     "Prints the value of a key, or of all keys with a prefix. Kubernetes objects are decoded to YAML, and Secrets " +
     "are masked. With --snapshot, no cluster is needed. The formats simple and yaml are the same.",
-  formats: ["simple", "yaml", "json"],
+  formats: ["simple", "yaml", "json", "manifest"],
   exitCodes: {
     1: "The key or revision does not exist, or the cluster or file cannot be read.",
     2: "Authentication failed, or this node's certificates cannot be read.",

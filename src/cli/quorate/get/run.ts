@@ -9,6 +9,7 @@ import { openContext } from "../../etcdctl/connect.ts";
 import { bytesOf } from "../../../base/escaped-bytes.ts";
 import type { Invocation } from "../../shared/command.ts";
 import { badArguments } from "../../shared/failure.ts";
+import { printManifest } from "./manifests.ts";
 import { openSnapshotFile } from "./snapshot-file.ts";
 import { keyFields, shownKey, wantsJson } from "./value-flags.ts";
 import { valueFields } from "./value-json.ts";
@@ -18,6 +19,8 @@ export async function runGet(invocation: Invocation): Promise<void> {
   const { args, flags, terminal } = invocation;
   const isPrefix = flags.bool("prefix");
   if (args.length !== 1 || (args[0] === "" && !isPrefix)) throw badArguments("get takes one key");
+  if (flags.bool("keys-only") && flags.text("write-out") === "manifest")
+    throw badArguments("--keys-only prints no manifest");
   const key = bytesOf(args[0]);
   const range = isPrefix ? prefixRange(key) : { key, rangeEnd: emptyBytes };
   if (flags.changed("snapshot")) {
@@ -39,10 +42,16 @@ async function print(history: History, range: KeyRange, { args, flags, terminal 
   const limit = Number(flags.integer("limit")) || Infinity;
   let count = 0;
   let more = false;
+  const failures: string[] = [];
   for await (const kv of history.read(range, revision, { keysOnly, keysWanted: limit + 1 })) {
     if ((more = count >= limit)) break;
-    const view = keysOnly ? undefined : viewValue(kv, viewOptions(flags));
-    if (isJson) {
+    const isManifest = flags.text("write-out") === "manifest";
+    const view = keysOnly || isManifest ? undefined : viewValue(kv, viewOptions(flags));
+    if (view?.format === "encrypted" && view.problem !== undefined) {
+      failures.push(`cannot decrypt ${shownKey(kv.key)}: ${view.problem}`);
+    }
+    if (isManifest) failures.push(...printManifest(kv, viewOptions(flags), terminal));
+    else if (isJson) {
       const fields = jsonText({ ...keyFields(kv.key), ...(view && valueFields(kv, view)) });
       terminal.output.write(count === 0 ? `{"revision":${revision},"kvs":[${fields}` : `,${fields}`);
     } else if (view === undefined) terminal.output.write(`${shownKey(kv.key)}\n`);
@@ -51,6 +60,7 @@ async function print(history: History, range: KeyRange, { args, flags, terminal 
   }
   if (isJson) terminal.output.write(`${count === 0 ? `{"revision":${revision},"kvs":[` : ""}],"more":${more}}\n`);
   else if (more) terminal.error.write("More keys exist; raise --limit to see them.\n");
+  if (failures.length > 0) throw new Error(failures.join("\n"));
   if (count === 0 && !flags.bool("prefix")) {
     const advice = '--prefix shows the keys below it, and "quorate history" its earlier versions';
     throw new Error(`${shownKey(bytesOf(args[0]))} does not exist at revision ${revision}; ${advice}`);
