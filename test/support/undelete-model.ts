@@ -22,8 +22,9 @@ import type { SortSpace } from "../../src/offline/inspect/key-sorter.ts";
 import { unlinkedFiles } from "../../src/offline/inspect/temporary-files.ts";
 import { ClusterHistory } from "../../src/tools/history/cluster-history.ts";
 import type { Archive } from "../../src/tools/history/history.ts";
+import { soleLayout } from "../../src/tools/kubernetes/layout.ts";
 import { defaultLimits } from "../../src/tools/undelete/batches.ts";
-import { keyBytes, keyText, namespaceScope, prefixScope } from "../../src/tools/undelete/scope.ts";
+import { keyBytes, keyText, namespaceScope, prefixScope } from "../../src/tools/history/scope.ts";
 import { carryOut, propose, selectKeys } from "../../src/tools/undelete/undelete.ts";
 
 export interface UndeleteRequest {
@@ -58,7 +59,8 @@ export async function runUndelete(
   archive?: Archive,
 ): Promise<UndeleteResult> {
   const { scope: name, revision, writes = false } = request;
-  const scope = name.startsWith("/") ? prefixScope(keyBytes(name), "/registry") : namespaceScope(name, "/registry");
+  const layout = soleLayout("/registry");
+  const scope = name.startsWith("/") ? prefixScope(keyBytes(name), layout) : namespaceScope(name, layout);
   const options = { keepUids: true, detachLeases: false, limits: defaultLimits, timeoutMs };
   try {
     const cluster = await ClusterHistory.open(client, scope.range.key, timeoutMs);

@@ -4,7 +4,8 @@ import { methods } from "../../src/client/methods.ts";
 import type { Client } from "../../src/client/tools/client.ts";
 import { ClusterHistory } from "../../src/tools/history/cluster-history.ts";
 import { defaultLimits } from "../../src/tools/undelete/batches.ts";
-import { keyBytes, prefixScope } from "../../src/tools/undelete/scope.ts";
+import { keyBytes, prefixScope } from "../../src/tools/history/scope.ts";
+import { soleLayout } from "../../src/tools/kubernetes/layout.ts";
 import { carryOut, type Proposal, propose, selectKeys } from "../../src/tools/undelete/undelete.ts";
 import { protobufObject } from "../support/kubernetes-values.ts";
 import { tinySpace } from "../support/undelete-model.ts";
@@ -40,7 +41,11 @@ async function proposalFor(prefix: string, value: Uint8Array): Promise<Proposal>
   await fleet.run(client.call(methods.deleteRange, { key: keyBytes(key) }));
   const cluster = await fleet.run(ClusterHistory.open(client, keyBytes(key), options.timeoutMs));
   const selection = await fleet.run(
-    selectKeys(prefixScope(keyBytes(key), prefix), { cluster, archive: undefined, space: tinySpace() }, undefined),
+    selectKeys(
+      prefixScope(keyBytes(key), soleLayout(prefix)),
+      { cluster, archive: undefined, space: tinySpace() },
+      undefined,
+    ),
   );
   return fleet.run(propose(client, selection, options));
 }

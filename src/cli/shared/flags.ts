@@ -22,6 +22,8 @@ interface FlagBase<Type extends string, Value extends FlagValue> {
   readonly choices?: readonly string[];
   /** `quorate` only: the value is a path, which the shell completes. */
   readonly completes?: "file" | "directory";
+  /** `quorate` only: each value counts, and may be any text; see {@link FlagSet.take}. */
+  readonly isRepeatable?: boolean;
   /** Omitted from the help, which must match upstream's. */
   readonly isHidden?: boolean;
 }
@@ -50,6 +52,7 @@ export class FlagSet {
   readonly #specs = new Map<string, FlagSpec>();
   readonly #values = new Map<string, FlagValue>();
   readonly #changed = new Set<string>();
+  readonly #repeated = new Map<string, string[]>();
   readonly #arguments: string[] = [];
 
   constructor(specs: readonly FlagSpec[]) {
@@ -92,6 +95,13 @@ export class FlagSet {
     return Array.isArray(value) ? value : [];
   }
 
+  /** Returns all values of a repeatable flag, which then counts as not given. */
+  take(name: string): string[] {
+    const values = this.#repeated.get(name) ?? [];
+    for (const state of [this.#repeated, this.#values, this.#changed]) state.delete(name);
+    return values;
+  }
+
   /** The effective value as pflag prints it. */
   format(name: string): string {
     return formatValue(this.#value(name));
@@ -111,6 +121,7 @@ export class FlagSet {
       });
     }
     if (spec.type === "list" && this.#changed.has(name)) value = [...this.list(name), ...(value as readonly string[])];
+    if (spec.isRepeatable === true) this.#repeated.getOrInsert(name, []).push(text);
     this.#values.set(name, value);
     this.#changed.add(name);
   }
@@ -184,7 +195,7 @@ export class FlagSet {
 const isFreeText = /^(user|password)$|prefix/;
 
 function parseValue(spec: FlagSpec, text: string): FlagValue {
-  const problem = isFreeText.test(spec.name) ? undefined : oddCharacterProblem(text);
+  const problem = spec.isRepeatable === true || isFreeText.test(spec.name) ? undefined : oddCharacterProblem(text);
   if (problem !== undefined) throw new Error(problem);
   switch (spec.type) {
     case "bool":

@@ -5,7 +5,7 @@ import type { LiveState } from "./live-state.ts";
 import type { ObjectFacts } from "./object-facts.ts";
 import type { Plan } from "./plan.ts";
 import { canReserve } from "./reservations.ts";
-import type { Scope } from "./scope.ts";
+import type { Scope } from "../history/scope.ts";
 
 export interface Warning {
   readonly code: string;

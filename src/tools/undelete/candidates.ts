@@ -5,7 +5,7 @@ import { valueAt } from "../history/key-history.ts";
 import { type Choice, historyAt, type Sources } from "./choose-revision.ts";
 import { unrelatedKeys } from "./later-deletions.ts";
 import { inspectObject, type ObjectFacts } from "./object-facts.ts";
-import { keyBytes, keyText, type Scope } from "./scope.ts";
+import { keyBytes, keyText, type Scope } from "../history/scope.ts";
 import { pinnedUids } from "./uids.ts";
 
 export interface Candidate {
@@ -35,7 +35,7 @@ const none: ReadonlySet<string> = new Set();
  * @returns the candidates in key order. @throws {Error} if they are too large.
  */
 export async function readCandidates(scope: Scope, choice: Choice, sources: Sources): Promise<Candidate[]> {
-  const { range, filter, etcdPrefix } = scope;
+  const { range, filter, admits } = scope;
   const { cluster } = sources;
   const present = new PresentKeys(
     cluster.read(range, cluster.newest, { filter, keysOnly: true }),
@@ -48,7 +48,7 @@ export async function readCandidates(scope: Scope, choice: Choice, sources: Sour
     createdNow: bigint | undefined,
   ): void => {
     const key = keyText(storedKey);
-    if (createdNow === createRevision) return;
+    if (createdNow === createRevision || admits?.(key, value) === false) return;
     const isDeleted = createdNow === undefined;
     if (isDeleted) bytes += value.length - (candidates.get(key)?.value?.length ?? 0);
     if (bytes > valueBytesMax || candidates.size >= deletedKeysMax) {
@@ -57,7 +57,7 @@ export async function readCandidates(scope: Scope, choice: Choice, sources: Sour
           `undelete narrower prefixes with --rev ${choice.revision}, or use "quorate restore"`,
       );
     }
-    const inspected = inspectObject(key, value, etcdPrefix);
+    const inspected = inspectObject(key, value, scope);
     candidates.set(key, {
       key,
       value: isDeleted ? new Uint8Array(value) : undefined,

@@ -4,7 +4,8 @@ import { limitedFiles } from "../../../test/support/limited-files.ts";
 import { FileHistory } from "../history/file-history.ts";
 import { joinChangeLogs, readChangeLog } from "./change-log.ts";
 import { keyVersions } from "./key-versions.ts";
-import { keyBytes, prefixScope } from "./scope.ts";
+import { keyBytes, prefixScope } from "../history/scope.ts";
+import { soleLayout } from "../kubernetes/layout.ts";
 
 test("only keys that change are in memory, including those that change in a gap between two logs", async () => {
   const files = limitedFiles();
@@ -12,7 +13,7 @@ test("only keys that change are in memory, including those that change in a gap 
   const initial = Array.from({ length: 100 }, (_, key): Write => [`k${key}`, "v"]);
   const [inOlder, inGap, inNewer]: Write[][] = [[["k1", "w"]], [["k2"], ["k3", "w"], ["k4"], ["k4", "w"]], [["k5"]]];
   const { tx } = await historyFile([...initial, ...inOlder, ...inGap, ...inNewer]);
-  const scope = prefixScope(keyBytes("k"), "/registry");
+  const scope = prefixScope(keyBytes("k"), soleLayout("/registry"));
   const [ofOlder, ofNewer, ofBoth] = [keyVersions(space), keyVersions(space), keyVersions(space)];
   const older = await readChangeLog(new FileHistory(tx, space, 101n), scope, {
     space,

@@ -9,7 +9,7 @@ import type { History } from "../history/history.ts";
 import { parseRegistryKey } from "../kubernetes/registry-key.ts";
 import { type KeyVersion, keyVersions } from "./key-versions.ts";
 import { isDisposable } from "./object-facts.ts";
-import { keyText, type Scope } from "./scope.ts";
+import { keyText, type Scope } from "../history/scope.ts";
 import { describeVersion, type Version } from "./version.ts";
 
 /** A key from its creation to its deletion. */
@@ -56,7 +56,7 @@ export interface LogOptions {
 const numberLength = 8;
 
 export async function readChangeLog(history: History, scope: Scope, options: LogOptions): Promise<ChangeLog> {
-  const { range, filter, etcdPrefix } = scope;
+  const { range, filter, admits, etcdPrefix } = scope;
   const { space, oldest = history.oldest, unchanged } = options;
   const { newest } = history;
   const changedKeys = new Set([scope.namespace?.key]);
@@ -64,7 +64,7 @@ export async function readChangeLog(history: History, scope: Scope, options: Log
   const versionOf = (key: string, kv: KeyValue): KeyVersion => ({
     key,
     created: kv.createRevision,
-    version: describeVersion(key, kv, etcdPrefix),
+    version: describeVersion(key, kv, scope),
   });
   const reducer = new LogReducer(oldest);
   const changes = keyVersions(space);
@@ -73,6 +73,7 @@ export async function readChangeLog(history: History, scope: Scope, options: Log
     await history.replay(range, oldest, newest, ({ key: bytes, revision, kv }) => {
       const key = keyText(bytes);
       if (filter?.(bytes) !== false) {
+        if (kv !== undefined && admits?.(key, kv.value) === false) return;
         const change = kv === undefined ? { created: revision, version: undefined } : versionOf(key, kv);
         changes.addBlocking({ ...change, key: (count++).toString(36).padStart(numberLength, "0") + key });
         changedKeys.add(key);
@@ -84,7 +85,7 @@ export async function readChangeLog(history: History, scope: Scope, options: Log
     });
     for await (const kv of history.read(range, oldest, { filter })) {
       const key = keyText(kv.key);
-      if (!changedKeys.has(key) && unchanged === undefined) continue;
+      if ((!changedKeys.has(key) && unchanged === undefined) || admits?.(key, kv.value) === false) continue;
       const initial = versionOf(key, kv);
       if (changedKeys.has(key) || initial.version?.isTerminating === true) reducer.add(initial);
       else unchanged?.addBlocking(initial);

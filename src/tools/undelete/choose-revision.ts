@@ -6,7 +6,7 @@ import { type Deletion, type Deletions, findDeletions } from "./deletions.ts";
 import { keyVersions } from "./key-versions.ts";
 import { findLastValues, type LastValues } from "./last-values.ts";
 import { type Extent, findExtent, laterOwnedKeys } from "./later-deletions.ts";
-import type { Scope } from "./scope.ts";
+import type { Scope } from "../history/scope.ts";
 
 export interface Sources {
   readonly cluster: History;

@@ -2,12 +2,12 @@
 import type { Client } from "../../client/tools/client.ts";
 import { methods } from "../../client/methods.ts";
 import type { KeyValue } from "../../wire/gen/mvccpb/kv.ts";
-import { type History, prefixRange } from "../history/history.ts";
-import { parseRegistryKey } from "../kubernetes/registry-key.ts";
+import { type History } from "../history/history.ts";
+import { isOfOtherServer, type Layout, placeOf } from "../kubernetes/layout.ts";
 import { type Bitmap, decodeBitmap } from "./allocation-bitmap.ts";
 import type { Candidate } from "./candidates.ts";
 import { inspectObject, isDisposable, type ObjectFacts } from "./object-facts.ts";
-import { keyBytes, keyText } from "./scope.ts";
+import { keyText, objectsRange } from "../history/scope.ts";
 import { uidsIn } from "./uids.ts";
 
 export class LiveState {
@@ -24,20 +24,22 @@ export class LiveState {
   readonly etcdPrefix: string;
   /** The revision at which the state was read. */
   readonly revision: bigint;
+  readonly #layout: Layout;
   readonly #candidateUids: ReadonlySet<string | undefined>;
 
-  constructor(candidates: readonly Candidate[], etcdPrefix: string, revision: bigint) {
+  constructor(candidates: readonly Candidate[], layout: Layout, revision: bigint) {
     this.revision = revision;
-    this.etcdPrefix = etcdPrefix;
+    this.etcdPrefix = layout.etcdPrefix;
+    this.#layout = layout;
     this.#candidateUids = new Set(candidates.map(({ facts }) => facts?.uid));
   }
 
   add({ key: bytes, value, createRevision }: Pick<KeyValue, "key" | "value" | "createRevision">): void {
     const key = keyText(bytes);
-    const location = parseRegistryKey(key, this.etcdPrefix);
+    const location = placeOf(key, this.#layout);
     if (location?.resource === "ranges") this.bitmaps.set(location.name, decodeBitmap(value));
     if (location?.resource === "namespaces") this.namespaces.set(location.name, createRevision);
-    const facts = inspectObject(key, value, this.etcdPrefix)?.facts;
+    const facts = inspectObject(key, value, this.#layout)?.facts;
     this.objects.set(key, facts);
     if (facts === undefined) return;
     for (const uid of uidsIn(value)) if (this.#candidateUids.has(uid)) this.referencedUids.add(uid);
@@ -46,23 +48,26 @@ export class LiveState {
 
 export async function readLiveState(
   candidates: readonly Candidate[],
-  etcdPrefix: string,
+  layout: Layout,
   { client, cluster, timeoutMs }: { readonly client: Client; readonly cluster: History; readonly timeoutMs: number },
 ): Promise<LiveState> {
-  const live = new LiveState(candidates, etcdPrefix, cluster.newest);
+  const live = new LiveState(candidates, layout, cluster.newest);
   const deleted = candidates.filter(({ value, facts }) => value !== undefined && !(facts && isDisposable(facts)));
   for (const ID of new Set(deleted.map(({ lease }) => lease))) {
     if (ID !== 0n && (await client.call(methods.leaseTimeToLive, { ID }, { timeoutMs })).TTL > 0n) live.leases.add(ID);
   }
   const namespaces = new Set(deleted.flatMap(({ facts }) => facts?.namespace ?? []));
   if (namespaces.size === 0) return live;
+  const ownerNames = new Set(deleted.flatMap(({ facts }) => facts?.owners.map(({ name }) => name) ?? []));
   const filter = (key: Uint8Array): boolean => {
-    const location = parseRegistryKey(keyText(key), etcdPrefix);
+    const location = placeOf(keyText(key), layout);
     if (location === undefined) return false;
+    if (isOfOtherServer(location))
+      return ownerNames.has(location.name) || (location.namespace !== "" && namespaces.has(location.namespace));
     if (isDisposable(location)) return location.resource === "ranges";
     return location.namespace === "" || location.resource === "services/specs" || namespaces.has(location.namespace);
   };
-  for await (const kv of cluster.read(prefixRange(keyBytes(`${etcdPrefix}/`)), cluster.newest, {
+  for await (const kv of cluster.read(objectsRange(layout), cluster.newest, {
     filter,
   })) {
     live.add(kv);

@@ -1,7 +1,8 @@
 /** The few properties of a stored Kubernetes object that an undelete depends on. */
 import { decodeValue } from "../kubernetes/decode.ts";
 import { arrayAt, fieldAt, type Json, stringAt } from "../kubernetes/json.ts";
-import { parseRegistryKey, type RegistryKey } from "../kubernetes/registry-key.ts";
+import { type Layout, locateObject } from "../kubernetes/layout.ts";
+import type { RegistryKey } from "../kubernetes/registry-key.ts";
 
 export interface OwnerReference {
   readonly group: string;
@@ -57,9 +58,9 @@ export function isDisposable({ resource }: RegistryKey): boolean {
 export function inspectObject(
   key: string,
   value: Uint8Array,
-  etcdPrefix: string,
+  layout: Layout,
 ): { readonly facts: ObjectFacts; readonly object: Json } | undefined {
-  const location = parseRegistryKey(key, etcdPrefix);
+  const location = locateObject(key, value, layout);
   if (location === undefined) return undefined;
   const decoded = decodeValue(value);
   const object = "object" in decoded ? decoded.object : null;

@@ -10,7 +10,7 @@ import { bitmapNames, maskOf } from "./allocation-bitmap.ts";
 import type { Candidate } from "./candidates.ts";
 import type { LiveState } from "./live-state.ts";
 import { type Address, addressText } from "./object-facts.ts";
-import { keyBytes, keyText } from "./scope.ts";
+import { keyBytes, keyText } from "../history/scope.ts";
 
 export interface Reservation {
   /** They hold while no Service and no bitmap has changed. */

@@ -14,7 +14,7 @@ import {
 } from "./choose-revision.ts";
 import { type LiveState, readLiveState } from "./live-state.ts";
 import { makePlan, type Plan, type Skipped } from "./plan.ts";
-import type { Scope } from "./scope.ts";
+import type { Scope } from "../history/scope.ts";
 import { type WriteOptions, Writer } from "./write.ts";
 
 export interface Selection {
@@ -103,7 +103,7 @@ export async function carryOut(
 async function readLive(client: Client, selection: Selection, { timeoutMs }: UndeleteOptions): Promise<LiveState> {
   const { scope, candidates } = selection;
   const cluster = await ClusterHistory.open(client, scope.range.key, timeoutMs);
-  return readLiveState(candidates, scope.etcdPrefix, { client, cluster, timeoutMs });
+  return readLiveState(candidates, scope, { client, cluster, timeoutMs });
 }
 
 function checkNamespace({ scope: { namespace }, choice, candidates }: Selection, live: LiveState): void {

@@ -2,6 +2,7 @@
 import { createHash } from "node:crypto";
 import type { KeyValue } from "../../wire/gen/mvccpb/kv.ts";
 import { fieldAt, isObject, type Json, jsonText } from "../kubernetes/json.ts";
+import type { Layout } from "../kubernetes/layout.ts";
 import { generatedResources, inspectObject, isDisposable, type ObjectFacts } from "./object-facts.ts";
 
 export interface Version {
@@ -34,8 +35,8 @@ const lifecycleFields = new Set([
   "ownerReferences",
 ]);
 
-export function describeVersion(key: string, { value, lease, modRevision }: KeyValue, etcdPrefix: string): Version {
-  const { facts, object = null } = inspectObject(key, value, etcdPrefix) ?? {};
+export function describeVersion(key: string, { value, lease, modRevision }: KeyValue, layout: Layout): Version {
+  const { facts, object = null } = inspectObject(key, value, layout) ?? {};
   const { resource = "", name = "", isTerminating = false, isEncrypted = false, hasStatus = false } = facts ?? {};
   const isRewritten = rewrittenResources.has(resource);
   return {

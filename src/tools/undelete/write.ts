@@ -16,7 +16,7 @@ import type { Candidate } from "./candidates.ts";
 import type { LiveState } from "./live-state.ts";
 import { makePlan, type Plan, type PlanOptions, type Skipped } from "./plan.ts";
 import { prepareReservation, type Reservation } from "./reservations.ts";
-import { keyBytes } from "./scope.ts";
+import { keyBytes } from "../history/scope.ts";
 import { replaceUids } from "./uids.ts";
 
 /** Time for the controllers' caches to receive the restored dependents, before the namespace allows them to create others. */

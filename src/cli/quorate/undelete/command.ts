@@ -1,6 +1,7 @@
 /** `quorate undelete`. The decoder is loaded only when the command runs. */
 import type { Command } from "../../shared/command.ts";
 import { archiveFlags } from "../history/archive-flags.ts";
+import { scopeFlags } from "../history/scope-flags.ts";
 
 export const undeleteCommand: Command = {
   name: "undelete",
@@ -18,8 +19,7 @@ after an interruption.`,
   },
   showsProgress: "always",
   flags: [
-    { name: "namespace", shorthand: "n", type: "string", initial: "", usage: "Kubernetes namespace to restore" },
-    { name: "etcd-prefix", type: "string", initial: "", usage: "the API server's --etcd-prefix (default: detected)" },
+    ...scopeFlags,
     {
       name: "rev",
       type: "unsigned",

@@ -1,7 +1,7 @@
 /** The plan and the outcome of an undelete, as JSON. It contains no values. */
 import { messageOf } from "../../../base/errors.ts";
 import type { Deletion } from "../../../tools/undelete/deletions.ts";
-import { keyBytes } from "../../../tools/undelete/scope.ts";
+import { keyBytes } from "../../../tools/history/scope.ts";
 import type { Outcome, Proposal } from "../../../tools/undelete/undelete.ts";
 import { keyFields } from "../get/value-flags.ts";
 import { oversizedError, restartStep } from "./report.ts";

@@ -2,7 +2,7 @@
 import { counted } from "../../../base/counted.ts";
 import type { Deletion } from "../../../tools/undelete/deletions.ts";
 import type { Skipped, SkipReason } from "../../../tools/undelete/plan.ts";
-import { keyBytes } from "../../../tools/undelete/scope.ts";
+import { keyBytes } from "../../../tools/history/scope.ts";
 import type { Outcome, Proposal } from "../../../tools/undelete/undelete.ts";
 import { shownKey } from "../get/value-flags.ts";
 

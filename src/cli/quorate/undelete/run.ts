@@ -3,30 +3,21 @@ import { tmpdir } from "node:os";
 import { counted } from "../../../base/counted.ts";
 import { messageOf } from "../../../base/errors.ts";
 import { parseUserTime } from "../../../base/user-time.ts";
-import type { Client } from "../../../client/tools/client.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
 import { mute } from "../../../platform/quiet-logger.ts";
 import { ClusterHistory, isCompacted } from "../../../tools/history/cluster-history.ts";
 import { jsonText } from "../../../tools/kubernetes/json.ts";
-import { normalizeEtcdPrefix } from "../../../tools/kubernetes/registry-key.ts";
 import { defaultLimits } from "../../../tools/undelete/batches.ts";
-import {
-  etcdPrefixAbove,
-  findEtcdPrefix,
-  keyText,
-  namespaceScope,
-  prefixScope,
-  type Scope,
-} from "../../../tools/undelete/scope.ts";
+import type { Scope } from "../../../tools/history/scope.ts";
 import { carryOut, propose, type Selection, selectKeys } from "../../../tools/undelete/undelete.ts";
 import { openContext } from "../../etcdctl/connect.ts";
-import { bytesOf } from "../../../base/escaped-bytes.ts";
 import type { Invocation } from "../../shared/command.ts";
 import { badArguments } from "../../shared/failure.ts";
 import { temporaryFilesIn } from "../../shared/snapshot-database.ts";
 import type { Terminal } from "../../shared/terminal.ts";
 import { wantsJson } from "../get/value-flags.ts";
 import { withArchive } from "../history/archive.ts";
+import { readScope } from "../history/read-scope.ts";
 import { reportJson } from "./report-json.ts";
 import { outcomeText, oversizedError, planText } from "./report.ts";
 
@@ -35,11 +26,12 @@ const readAttemptsMax = 3;
 
 export async function runUndelete(invocation: Invocation): Promise<void> {
   const { flags, terminal } = invocation;
+  const request = readScope(invocation, { isOptional: false });
   checkArguments(invocation);
   const { connect, timeoutMs } = await openContext(invocation, { isQuiet: true });
   const isJson = wantsJson(flags);
   const client = await connect();
-  const scope = await scopeOf(invocation, client, timeoutMs);
+  const scope = await request.resolve(await ClusterHistory.open(client, request.firstKey, timeoutMs));
   const selection = await select(invocation, scope, () => ClusterHistory.open(client, scope.range.key, timeoutMs));
   const options = {
     keepUids: flags.bool("keep-uids"),
@@ -71,32 +63,13 @@ export async function runUndelete(invocation: Invocation): Promise<void> {
   throw new Error(`${messageOf(failure)}; restored ${progress}; ${advice}`, { cause: failure });
 }
 
-function checkArguments({ args, flags }: Invocation): void {
-  const hasNamespace = flags.changed("namespace");
-  if (args.length !== (hasNamespace ? 0 : 1) || args[0] === "") {
-    throw badArguments("undelete takes either one key prefix or --namespace");
-  }
-  if (hasNamespace && !/^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/.test(flags.text("namespace"))) {
-    throw badArguments(
-      `${jsonText(flags.text("namespace"))} is not the name of a namespace: use lowercase letters, digits and "-"`,
-    );
-  }
+function checkArguments({ flags }: Invocation): void {
   if (flags.changed("time") && (flags.changed("rev") || !flags.changed("from"))) {
     throw badArguments("--time needs --from, because only a backup repository records times, and excludes --rev");
   }
   for (const name of ["rev", "max-txn-ops"]) {
     if (flags.changed(name) && flags.integer(name) === 0n) throw badArguments(`--${name} must be at least 1`);
   }
-}
-
-async function scopeOf({ args, flags }: Invocation, client: Client, timeoutMs: number): Promise<Scope> {
-  const given = flags.changed("etcd-prefix")
-    ? normalizeEtcdPrefix(keyText(bytesOf(flags.text("etcd-prefix"))))
-    : undefined;
-  if (args.length === 0)
-    return namespaceScope(flags.text("namespace"), given ?? (await findEtcdPrefix(client, timeoutMs)));
-  const prefix = bytesOf(args[0]);
-  return prefixScope(prefix, given ?? (await etcdPrefixAbove(client, prefix, timeoutMs)));
 }
 
 async function select(
