@@ -90,7 +90,7 @@ export function checksKey(key: string, kind: "rows" | "damaged"): string {
 
 const namePattern = /^(etcd-([0-9a-f]{1,16})-(\d{8}T\d{6}Z)-r(\d+))(\.[^/]+)$/;
 const originalExtensions = /^\.db(\.age)?$/;
-const readableExtensions = /^(\.db)?(\.gz|\.zip)?(\.age)?$/;
+const readableExtensions = /^(\.db)?(\.gz|\.zip|\.zstd?)?(\.age)?$/;
 /** Records, checksums, signatures and incomplete files. Any other extension may be a backup, so it is not ignored. */
 const companionExtensions = /\.(json|part|partial|tmp|lock|log|txt|sig|minisig|(sha\d*|md5|b2|check)(sum)?)(\.|$)/i;
 const packedExtensions = /\.(age|gz(ip)?|zip|zstd?|xz|bz2|lz4|7z|tar|tgz|gpg|pgp|enc)$/i;
@@ -257,7 +257,7 @@ export async function removeStaleTempFiles(
 /** The record next to a snapshot file. A backup that was compressed or encrypted later still has its record. */
 export function recordOfFile(disk: Disk, path: string): BackupMetadata | undefined {
   const name = basename(path);
-  return [`${name}.json`, `${name.replace(/\.(gz|zip)$/, "")}.json`, ...recordNames(name)]
+  return [`${name}.json`, `${name.replace(/\.(gz|zip|zstd?)$/, "")}.json`, ...recordNames(name)]
     .map((record) => readMetadata(disk, join(dirname(path), record)))
     .find((record) => record !== undefined);
 }

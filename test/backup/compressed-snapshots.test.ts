@@ -3,7 +3,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { gunzipSync, gzipSync } from "node:zlib";
+import { gunzipSync, gzipSync, zstdCompressSync } from "node:zlib";
 import { generateIdentity, identityToRecipient } from "age-encryption";
 import { createTar } from "nanotar";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
@@ -86,6 +86,12 @@ test.each(
       ],
       { isZip64: true },
     ),
+    "zstd with a skippable frame before each of two, as from pzstd": Buffer.concat(
+      [data.subarray(0, 10), data.subarray(10)].flatMap((part) => [
+        Buffer.from("502a4d180400000000000000", "hex"),
+        zstdCompressSync(part),
+      ]),
+    ),
     "gzip with several members and padding": Buffer.concat([
       gzipSync(data.subarray(0, 10)),
       gzipSync(data.subarray(10)),
@@ -99,6 +105,7 @@ test.each(
 
 test.each([
   ["gzip", gzipped],
+  ["zstd", zstdCompressSync(data)],
   ["zip", zipOf([entry, state])],
 ])("%s inside age is recognized by content", async (_name, content) => {
   const identity = await generateIdentity();
@@ -124,8 +131,8 @@ const zeros = gzipSync(Buffer.alloc(1 << 20));
 const bomb = Buffer.concat(Array.from({ length: 2000 }, () => zeros));
 
 test.each<[string, Uint8Array, RegExp]>([
-  ["zstd", Buffer.from("28b52ffd00", "hex"), /zstd; unpack it first: zstd -dc < \S+ > \S+snapshot\.unpacked$/m],
-  ["xz", Buffer.from("fd377a585a00", "hex"), /xz -dc/],
+  ["a truncated zstd file", zstdCompressSync(data).subarray(0, -10), /corrupt or truncated zstd file/],
+  ["xz", Buffer.from("fd377a585a00", "hex"), /xz; unpack it first: xz -dc < \S+ > \S+snapshot\.unpacked$/m],
   ["bzip2", Buffer.from("BZh91AY"), /bzip2 -dc/],
   ["tar", tar, /tar archive; unpack it first: tar -xf /],
   ["tar.gz", gzipSync(tar), /tar archive; unpack it first: tar -xzf /],

@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { gunzipSync, gzipSync } from "node:zlib";
+import { gunzipSync, gzipSync, zstdCompressSync } from "node:zlib";
 import { armor, Encrypter, generateIdentity, identityToRecipient } from "age-encryption";
 import { afterEach, beforeAll, beforeEach, expect, test, vi } from "vitest";
 import { backupName, type BackupMetadata, parseBackupName } from "../../src/backup/catalog.ts";
@@ -76,6 +76,7 @@ const recover = (...more: string[]) => run("recover", "--describe", "--from", di
 test.each([
   [".db.gz", gzipSync(data)],
   [".zip", zipOf([{ name: "a.db", data }])],
+  [".db.zst", zstdCompressSync(data)],
   [".db.gz.age", await encrypted(gzipSync(data))],
   [".db.age", await encrypted(data)],
   [".db.age", Buffer.from(armor.encode(await encrypted(data)).replaceAll("\n", "\r\n"))],
@@ -97,7 +98,7 @@ test.each([
 test.each([
   [".db.age", await encrypted(data), "give --identity-file"],
   [".db.gz.age", await encrypted(gzipSync(data)), "give --identity-file"],
-  [".db.zst", Buffer.from("28b52ffd00", "hex"), "zstd -dc"],
+  [".db.xz", Buffer.from("fd377a585a00", "hex"), "xz -dc"],
   [".db.gz", gzipSync(data).subarray(0, -100), "truncated gzip file"],
 ])("an unreadable %s stops every command, although an older backup is intact", async (extensions, content, cause) => {
   await save(1);

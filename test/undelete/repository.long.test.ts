@@ -3,6 +3,9 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { closeClients } from "../../src/cli/etcdctl/connect.ts";
 import { program } from "../../src/cli/quorate/program.ts";
+import { listBackups } from "../../src/backup/catalog.ts";
+import { NodeDisk } from "../../src/platform/node/disk.ts";
+import { mute } from "../../src/platform/quiet-logger.ts";
 import { methods } from "../../src/client/methods.ts";
 import { prefixEnd } from "../../src/base/bytes.ts";
 import { bytes, connect, get, put } from "../support/client.ts";
@@ -146,6 +149,7 @@ test("saved snapshots provide the last state before the deletion, but only for t
 test("--cluster-id selects the snapshots of the cluster that this one was restored from", async () => {
   const old = await startMember(() => []);
   await play(old, "a=saved save");
+  const [{ facts }] = listBackups(new NodeDisk(mute), old.repository);
   const clusterId = (await old.client.call(methods.range, { key: bytes("/") })).header!.clusterId.toString(16);
   const folder = temporaryFolder();
   const [from, dataDir] = [`--from=${old.repository}`, join(folder, "data")];
@@ -161,7 +165,8 @@ test("--cluster-id selects the snapshots of the cluster that this one was restor
   await expect(member.quorate("undelete", "/c/", "--cluster-id=1")).rejects.toThrow("--cluster-id needs --from");
   const selected = `--cluster-id=${clusterId.toUpperCase()}`;
   expect(await member.quorate("history", "/c/a", from, selected)).toContain("+saved");
-  for (const point of ["--rev=2", "--time=0s ago"])
+  await expect(undelete(selected, "--time=0s ago")).rejects.toThrow("the backup does not cover");
+  for (const point of ["--rev=2", `--time=${facts?.createdAt}`])
     expect(await undelete(selected, point, "--dry-run")).toContain("Restore 1 key");
   await undelete(selected);
   expect(await get(member.client, "/c/a")).toBe("saved");

@@ -19,6 +19,8 @@ export interface Base extends Point {
   readonly isDisputed?: boolean;
   /** It was read and found corrupt. */
   readonly isDamaged?: boolean;
+  /** Another program has written it, so it has no record, and its time is NaN. */
+  readonly isUnrecorded?: boolean;
 }
 
 /** The Raft entries from `first` to `index`. `revision` is a lower bound if the uploader restarted after applying them. */

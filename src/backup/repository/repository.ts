@@ -42,5 +42,5 @@ export function formatTime(timeMs: number): string {
 }
 
 export function describePoint({ revision, timeMs }: Point): string {
-  return `revision ${revision} at ${formatTime(timeMs)}`;
+  return Number.isNaN(timeMs) ? `revision ${revision}` : `revision ${revision} at ${formatTime(timeMs)}`;
 }

@@ -1,4 +1,4 @@
-/** Copies the database out of a snapshot file or a copy of `member/snap/db`. Either may be compressed with zip or gzip. */
+/** Copies the database out of a snapshot file or a copy of `member/snap/db`. Either may be compressed. */
 import { createHash, type Hash } from "node:crypto";
 import { dirname } from "node:path";
 import { equalBytes } from "../../base/bytes.ts";

@@ -60,16 +60,16 @@ export async function openBase(
   const { disk } = platform;
   const { path, timeline } = options;
   const url = `${repository.store.url}/${base.key}`;
-  const record = await readRecord(repository, timeline, base).catch(unlessPermanent);
-  const stored = await download(disk, repository, base, options);
+  const isUnrecorded = base.isUnrecorded === true;
+  const record = isUnrecorded ? undefined : await readRecord(repository, timeline, base).catch(unlessPermanent);
+  const { size, sha256, isPacked } = await fetchSnapshot(disk, repository, base, options);
   const given = { name: url, isDecrypted: base.isEncrypted };
-  const isPacked = timeline === undefined && formatOfPath(disk, path) !== undefined;
-  const size = isPacked ? await unpackInPlace(disk, path, given) : stored.size;
   // The record has the SHA-256 of the original file.
   const isRenamed = record === undefined ? !isOriginalName(base.key) : isConverted(base.key, record);
   const isCopy = isPacked || (timeline === undefined && isRenamed);
-  const isConfirmed = !isPacked && stored.sha256 === record?.sha256;
+  const isConfirmed = !isPacked && sha256 === record?.sha256;
   const damage = (): Error => {
+    if (isUnrecorded) return new DamageError(`${url} is corrupt: its content does not match its SHA-256`);
     if (isCopy && !isPacked && !isReadableName(base.key))
       return new UnpackError(
         given,
@@ -87,10 +87,24 @@ export async function openBase(
   const isExpected = revision === base.revision && (timeline === undefined || index === base.index);
   if (isExpected && (record === undefined || (await replay.hash()).hash === record.hash)) {
     const problem = `${repository.store.url}/${recordNames(base.key)[0]} is ${record === undefined ? "unreadable, missing or " : ""}corrupt`;
-    return { replay, record, recordProblem: isCopy && record !== undefined ? undefined : problem };
+    return { replay, record, recordProblem: isUnrecorded || (isCopy && record !== undefined) ? undefined : problem };
   }
   await replay.close();
   throw damage();
+}
+
+/** Downloads, decrypts and unpacks. @returns the size of the result, and the SHA-256 of the stored bytes. */
+export async function fetchSnapshot(
+  disk: Disk,
+  repository: Repository,
+  base: Base,
+  options: OpenBaseOptions,
+): Promise<{ readonly size: number; readonly sha256: string; readonly isPacked: boolean }> {
+  const { path, timeline } = options;
+  const { size, sha256 } = await download(disk, repository, base, options);
+  const given = { name: `${repository.store.url}/${base.key}`, isDecrypted: base.isEncrypted };
+  const isPacked = timeline === undefined && formatOfPath(disk, path) !== undefined;
+  return { size: isPacked ? await unpackInPlace(disk, path, given) : size, sha256, isPacked };
 }
 
 /** @returns the size of the decrypted file, and the SHA-256 of the stored bytes. */

@@ -7,6 +7,7 @@ import type { Base, Segment } from "../../backup/repository/keys.ts";
 import { describePoint, type Point, pointOf, type Repository } from "../../backup/repository/repository.ts";
 import { findHead, SegmentPages } from "../../backup/repository/segment-listing.ts";
 import {
+  type RepositorySummary,
   summarizeReadable,
   summarizeTimelines,
   type TimelineSummary,
@@ -26,10 +27,23 @@ import {
   type JudgedBase,
   precedesMismatch,
 } from "./select-base.ts";
-import { listSavedSnapshots, noBackup, selectSnapshot, snapshotChoices } from "./select-snapshot.ts";
+import { choiceOfFile, noReadableSnapshot, selectFile, unrecorded } from "./select-file.ts";
+import {
+  listSavedSnapshots,
+  noBackup,
+  type SavedSnapshot,
+  selectSnapshot,
+  snapshotChoices,
+} from "./select-snapshot.ts";
 import { containsTarget, selectTimeline } from "./select-timeline.ts";
+import type { SnapshotFiles } from "./snapshot-files.ts";
 
 export type { RestoreTarget } from "./restore-target.ts";
+
+/** A repository, and the snapshots beside it that other programs have written. */
+export interface Backups extends Repository {
+  readonly files?: SnapshotFiles | undefined;
+}
 
 export interface RestorePlan extends Route {
   readonly target: RestoreTarget;
@@ -88,14 +102,57 @@ const checkedPages = 3;
  * @throws {Refusal} if the target is bad or ambiguous. @throws {Error} if it is not restorable.
  */
 export async function planRestore(
-  repository: Repository,
+  repository: Backups,
   target: RestoreTarget,
   start: Start = "checked",
 ): Promise<RestorePlan> {
-  const { store } = repository;
+  const { store, files } = repository;
+  if (files?.isSingle === true) return planFile(repository, files, target, 0);
   const all = await summarizeTimelines(store, repository.timeline);
   const saved = repository.timeline === undefined ? await listSavedSnapshots(store) : [];
   const highestRevision = saved.reduce((most, { revision }) => Math.max(most, revision), all.highestRevision);
+  const isEmpty = saved.length + all.summaries.length === 0;
+  if (files?.snapshots.some((file) => isEmpty || isSelected(repository, file)) === true)
+    return planFile(repository, files, target, highestRevision);
+  if (isEmpty && files !== undefined && files.unreadable.length > 0)
+    throw new Error(noReadableSnapshot(store.url, files));
+  const plan = await planRecorded(repository, { all, saved, highestRevision }, target, start);
+  const later = files?.snapshots.findLast(({ revision }) => target.kind === "latest" && revision > plan.end.revision);
+  if (later === undefined) return plan;
+  const warning = `${later.key} has the higher revision ${later.revision}, but no record; select it with --base`;
+  return { ...plan, warnings: [...plan.warnings, warning] };
+}
+
+function planFile(repository: Repository, files: SnapshotFiles, target: RestoreTarget, highest: number): RestorePlan {
+  const base = selectFile(repository, files, target);
+  const earlier = files.snapshots.findLast(
+    ({ clusterId, revision }) => clusterId === base.clusterId && revision < base.revision,
+  );
+  return {
+    ...snapshotPlan(base, target),
+    judgement: unrecorded,
+    choices: () => Promise.resolve(earlier === undefined ? [] : [choiceOfFile(earlier)]),
+    warnings: files.unreadable.map(({ problem }) => problem),
+    highestRevision: Math.max(highest, files.snapshots[files.snapshots.length - 1].revision),
+  };
+}
+
+function snapshotPlan(
+  base: SavedSnapshot,
+  target: RestoreTarget,
+): Omit<RestorePlan, "judgement" | "choices" | "warnings" | "highestRevision"> {
+  const { clusterId, revision } = base;
+  const source = { timeline: undefined, clusterId, base, otherBases: [], isContested: false };
+  return { target, ...source, ...emptyChain(base), toIndex: 0, revision, isLatest: target.kind !== "revision" };
+}
+
+async function planRecorded(
+  repository: Repository,
+  { all, saved, highestRevision }: { all: RepositorySummary; saved: readonly SavedSnapshot[]; highestRevision: number },
+  target: RestoreTarget,
+  start: Start,
+): Promise<RestorePlan> {
+  const { store } = repository;
   const isWanted = ({ clusterId }: { readonly clusterId: string }): boolean =>
     clusterId === (repository.clusterId ?? clusterId);
   const [summaries, snapshots] = [all.summaries.filter(({ timeline }) => isWanted(timeline)), saved.filter(isWanted)];
@@ -108,16 +165,10 @@ export async function planRestore(
   if (selected !== undefined) {
     const { snapshot: base, judgement, warnings } = selected;
     const choices = (): Promise<Choice[]> => snapshotChoices(store, { snapshots, summaries }, base);
-    const source = { timeline: undefined, clusterId: base.clusterId, base, otherBases: [], isContested: false };
     return {
-      target,
-      ...source,
+      ...snapshotPlan(base, target),
       judgement,
       choices,
-      ...emptyChain(base),
-      toIndex: 0,
-      revision: base.revision,
-      isLatest: target.kind !== "revision",
       warnings: [...warnings, ...warningsOf(judgement)],
       highestRevision,
     };

@@ -66,12 +66,14 @@ export async function restorePoint(
 async function replaceCluster(
   { disk, clock, log }: Platform,
   path: string,
-  { timeline, isContested }: RestorePlan,
+  { timeline, isContested, clusterId }: RestorePlan,
   options: RestorePointOptions & { readonly point: Point; readonly used: Base },
 ): Promise<{ readonly cluster: NewCluster; readonly peerUrls: readonly string[] }> {
   const { point, used } = options;
   // Another machine may have restored the same point from another base, with different data.
-  const source = timeline === undefined || isContested ? used.key : timeline.id;
+  const recorded = timeline === undefined || isContested ? used.key : timeline.id;
+  // A file may have another name on each machine.
+  const source = used.isUnrecorded === true ? `${clusterId} ${point.index}` : recorded;
   const backend = await Backend.open(disk, clock, log, path, { batchIntervalMs: 3_600_000, noSync: true });
   try {
     const replaced = timeline === undefined ? [] : Membership.open(backend, Infinity).members();

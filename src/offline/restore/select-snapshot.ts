@@ -274,7 +274,7 @@ function isCovered(snapshot: SavedSnapshot, summaries: readonly TimelineSummary[
 function otherFormat({ key }: SavedSnapshot): string[] {
   return isReadableName(key)
     ? []
-    : [`${key} may have to be unpacked first: only gzip and zip are read, also inside age`];
+    : [`${key} may have to be unpacked first: only gzip, zip and zstd are read, also inside age`];
 }
 
 function isAfter({ timeline, last }: TimelineSummary, snapshot: SavedSnapshot): boolean {

@@ -1,4 +1,5 @@
 /** Recognizes by its content how a snapshot file is compressed or encrypted. File names are not consulted. */
+import { asBuffer } from "../../base/bytes.ts";
 import { shellQuote } from "../../base/shell-quote.ts";
 import { terminalText } from "../../base/terminal-text.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
@@ -54,10 +55,20 @@ export function formatOf(start: Uint8Array): FileFormat | undefined {
   return (Object.keys(formats) as FileFormat[]).find((format) => formats[format].signature.test(text));
 }
 
+export function isDatabase(start: Uint8Array): boolean {
+  const { offset, value } = boltMagic;
+  return start.length >= offset + 4 && asBuffer(start).readUInt32LE(offset) === value;
+}
+
+/** Whether unpack.ts reads the format. */
+export function isUnpackable(format: FileFormat): format is "zip" | "gzip" | "zstd" {
+  return format === "zip" || format === "gzip" || format === "zstd";
+}
+
 export function formatOfFile(file: DiskFile): FileFormat | undefined {
   const start = new Uint8Array(signatureBytes);
   const format = formatOf(start.subarray(0, file.readSync(start, 0)));
-  if (format !== undefined || Buffer.from(start).readUInt32LE(boltMagic.offset) === boltMagic.value) return format;
+  if (format !== undefined || isDatabase(start)) return format;
   return endsSplitZip(file) ? "zip" : undefined;
 }
 
@@ -88,17 +99,25 @@ export interface GivenFile {
 /** A file holds no snapshot that can be unpacked. The message names the file and the cause. */
 export class UnpackError extends Error {
   override readonly name = "UnpackError";
+  /** The file holds something else, rather than a snapshot that cannot be read. */
+  readonly isOtherData: boolean;
 
   /** @param problem - continues a sentence that starts with the name. It may quote text from the file. */
-  constructor({ name, isDecrypted = false }: GivenFile, problem: string, options?: ErrorOptions) {
+  constructor(
+    { name, isDecrypted = false }: GivenFile,
+    problem: string,
+    options?: ErrorOptions & { readonly isOtherData?: boolean },
+  ) {
     super(terminalText(`${name}${isDecrypted ? ", once decrypted," : ""} ${problem}`), options);
+    this.isOtherData = options?.isOtherData ?? false;
   }
 }
 
 /** @param layers - outermost first. */
 export function unsupportedFormat(given: GivenFile, layers: readonly FileFormat[]): UnpackError {
   const description = layers.map((format) => formats[format].description).join(", and its content is ");
-  return new UnpackError(given, `is ${description}; unpack it first: ${unpackCommand(given, layers)}`);
+  const problem = `is ${description}; unpack it first: ${unpackCommand(given, layers)}`;
+  return new UnpackError(given, problem, { isOtherData: layers.includes("tar") });
 }
 
 export function splitZipError(given: GivenFile, options: ErrorOptions): UnpackError {

@@ -1,17 +1,17 @@
 /**
- * Unpacks a snapshot from zip or gzip, with bounded memory.
+ * Unpacks a snapshot from zip, gzip or zstd, with bounded memory.
  *
  * The compression ratio cannot be limited, because a database of mostly free pages is nearly all zeros. Instead the
  * content must start as a database, whose meta page states its size. That size must fit on the disk before anything is
  * written, and the content may exceed it only by {@link tailBytesMax}.
  */
-import { createGunzip } from "node:zlib";
+import { createGunzip, createZstdDecompress } from "node:zlib";
 import { messageOf } from "../../base/errors.ts";
 import { humanSize } from "../../base/human-size.ts";
 import { DiskError, type DiskFile } from "../../platform/disk.ts";
 import { chunkBytes, type Chunks, readRange, takeStart, transformed } from "./chunks.ts";
 import { databaseSize, metaPagesBytes } from "./database-size.ts";
-import { formatOf, formatOfFile, type GivenFile, UnpackError, unsupportedFormat } from "./file-format.ts";
+import { formatOf, formatOfFile, type GivenFile, isUnpackable, UnpackError, unsupportedFormat } from "./file-format.ts";
 import { readZippedSnapshot } from "./zip.ts";
 
 /** A snapshot ends in a 32-byte digest, and bbolt allocates 16 MiB ahead in a member's database file. */
@@ -31,20 +31,21 @@ export interface UnpackTarget {
 /**
  * Writes the snapshot or database file that `source` contains, without fsync.
  *
- * @throws {UnpackError} also for any format but zip and gzip, with the command that unpacks it.
+ * @throws {UnpackError} also for any format but zip, gzip and zstd, with the command that unpacks it.
  */
 export async function unpackSnapshot(source: DiskFile, given: GivenFile, target: UnpackTarget): Promise<void> {
   const format = formatOfFile(source);
   if (format === undefined) throw new UnpackError(given, "is not compressed");
-  if (format !== "zip" && format !== "gzip") throw unsupportedFormat(given, [format]);
-  const kind = format === "zip" ? "zip archive" : "gzip file";
-  const chunks = format === "zip" ? readZippedSnapshot(source, given) : readGzip(source);
+  if (!isUnpackable(format)) throw unsupportedFormat(given, [format]);
+  const kind = format === "zip" ? "zip archive" : `${format} file`;
+  const chunks = format === "zip" ? readZippedSnapshot(source, given) : decompress(source, format);
   try {
     const start = await takeStart(chunks, metaPagesBytes);
     const inner = formatOf(start);
     if (inner !== undefined) throw unsupportedFormat(given, [format, inner]);
     const size = databaseSize(start);
-    if (size === undefined) throw new UnpackError(given, `is a ${kind} with no etcd snapshot in it`);
+    if (size === undefined)
+      throw new UnpackError(given, `is a ${kind} with no etcd snapshot in it`, { isOtherData: true });
     if (size * spaceFactor > target.freeBytes) {
       throw new UnpackError(
         given,
@@ -75,7 +76,8 @@ export async function unpackSnapshot(source: DiskFile, given: GivenFile, target:
   }
 }
 
-/** zlib joins several members, and checks the CRC-32 and the size of each. */
-function readGzip(file: DiskFile): Chunks {
-  return transformed(readRange(file, 0, file.size()), createGunzip({ chunkSize: chunkBytes }));
+/** zlib joins several members or frames, and checks the checksum of each. It rejects a zstd window above 128 MiB. */
+function decompress(file: DiskFile, format: "gzip" | "zstd"): Chunks {
+  const create = format === "gzip" ? createGunzip : createZstdDecompress;
+  return transformed(readRange(file, 0, file.size()), create({ chunkSize: chunkBytes }));
 }

@@ -48,8 +48,10 @@ async function openZip(file: DiskFile, given: GivenFile): Promise<ZipFile> {
 }
 
 async function findSnapshot(file: DiskFile, zip: ZipFile, given: GivenFile): Promise<Entry> {
-  const rejected = (problem: string, advice: string, format: "zip" | "7z" = "zip"): UnpackError =>
-    new UnpackError(given, `is a zip archive ${problem}; ${advice}: ${unpackCommand(given, [format])}`);
+  const rejected = (problem: string, advice: string, format: "zip" | "7z" = "zip", isOtherData = false): UnpackError =>
+    new UnpackError(given, `is a zip archive ${problem}; ${advice}: ${unpackCommand(given, [format])}`, {
+      isOtherData,
+    });
   const extract = "extract the snapshot first";
   if (zip.entryCount > entriesMax) throw rejected(`with more than ${entriesMax} entries`, extract);
   const snapshots: Entry[] = [];
@@ -70,8 +72,14 @@ async function findSnapshot(file: DiskFile, zip: ZipFile, given: GivenFile): Pro
   if (snapshots.length === 1) return snapshots[0];
   if (snapshots.length > 1)
     throw rejected(`with ${snapshots.length} snapshots (${namesOf(snapshots)})`, "extract them, and give one");
-  if (others.length === 0) throw new UnpackError(given, "is an empty zip archive, with no etcd snapshot");
-  throw rejected(`with no etcd snapshot, only ${namesOf(others)}`, "if one of these contains it, extract it first");
+  if (others.length === 0)
+    throw new UnpackError(given, "is an empty zip archive, with no etcd snapshot", { isOtherData: true });
+  throw rejected(
+    `with no etcd snapshot, only ${namesOf(others)}`,
+    "if one of these contains it, extract it first",
+    "zip",
+    true,
+  );
 }
 
 async function* readEntry(file: DiskFile, zip: ZipFile, entry: Entry): Chunks {

@@ -1,12 +1,12 @@
 /** Rebuilds a backup into a database file that keeps all its revisions. One such file exists at a time. */
 import { refusalOf } from "../../backup/judgement/refusal.ts";
-import type { Repository } from "../../backup/repository/repository.ts";
 import type { SortSpace } from "../../offline/inspect/key-sorter.ts";
 import { withUnlinkedPath } from "../../offline/inspect/temporary-files.ts";
 import { materialize, type MaterializeOptions } from "../../offline/restore/materialize.ts";
 import { openBase } from "../../offline/restore/open-base.ts";
-import { planRestore, type RestorePlan } from "../../offline/restore/restore-plan.ts";
+import { type Backups, planRestore, type RestorePlan } from "../../offline/restore/restore-plan.ts";
 import { isSelected } from "../../offline/restore/select-base.ts";
+import { unrecorded } from "../../offline/restore/select-file.ts";
 import { judgeSnapshot, listSavedSnapshots } from "../../offline/restore/select-snapshot.ts";
 import { isVolumeFull } from "../../platform/file-error.ts";
 import type { Platform } from "../../platform/platform.ts";
@@ -16,7 +16,7 @@ import type { Span } from "./spans.ts";
 
 export interface BackupDatabaseOptions extends Pick<MaterializeOptions, "onProgress"> {
   readonly platform: Platform;
-  readonly repository: Repository;
+  readonly repository: Backups;
   /** A file that does not exist yet. It is unlinked before anything is written. */
   readonly path: string;
   /** Progress and warnings. */
@@ -43,11 +43,19 @@ export class BackupDatabase {
     const { platform, repository, path, report } = this.#options;
     if (summary !== undefined) {
       const target = { kind: "revision", revision } as const;
-      const plan = await planRestore({ ...repository, timeline: summary.timeline.id }, target, "nearest");
+      const plan = await planRestore(
+        { ...repository, files: undefined, timeline: summary.timeline.id },
+        target,
+        "nearest",
+      );
       if (plan.judgement.verdict === "bad") report(`Warning: ${plan.judgement.reason}`);
       return this.openPlan(plan, source);
     }
-    const { judgement } = await judgeSnapshot(repository.store, await listSavedSnapshots(repository.store), snapshot);
+    const { store } = repository;
+    const judgement =
+      snapshot.isUnrecorded === true
+        ? unrecorded
+        : (await judgeSnapshot(store, await listSavedSnapshots(store), snapshot)).judgement;
     // The caller compares a backup with the cluster, which shows on which side of a restore it lies.
     if (judgement.cause === "disputed" || judgement.cause === "mismatch") {
       const choice = { description: "this snapshot anyway", flags: { base: snapshot.key } };

@@ -16,6 +16,8 @@ export interface Checkpoint {
   readonly range: KeyRange;
   /** The owner of the checkpoint closes it. */
   readonly keys: KeySorter<Entry>;
+  /** The lowest create revision of the keys. A backup that ends before it cannot be compared. */
+  readonly firstCreated: bigint | undefined;
   /** The values of the most recently written keys. */
   readonly digests: ReadonlyMap<string, string>;
 }
@@ -52,14 +54,22 @@ export async function readCheckpoint(
 ): Promise<Checkpoint> {
   const keys = new KeySorter(entryFormat, space);
   const recent = new TopList<string>(valuesMax);
+  let firstCreated: bigint | undefined;
   try {
     for await (const kv of history.read(range, revision, { keysOnly: true })) {
       const { createRevision, modRevision, version } = kv;
       const key = textOf(kv.key);
       keys.addBlocking({ key, createRevision, modRevision, version });
+      if (createRevision < (firstCreated ?? Infinity)) firstCreated = createRevision;
       if (modRevision <= writtenBy) recent.offer(key, Number(modRevision));
     }
-    return { revision, range, keys, digests: await readDigests(history, range, revision, new Set(recent.items)) };
+    return {
+      revision,
+      range,
+      keys,
+      firstCreated,
+      digests: await readDigests(history, range, revision, new Set(recent.items)),
+    };
   } catch (error) {
     keys.close();
     throw error;

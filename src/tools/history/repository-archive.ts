@@ -9,6 +9,7 @@ import { isClientError } from "../../client/client-error.ts";
 import type { SortSpace } from "../../offline/inspect/key-sorter.ts";
 import { unlinkedFiles } from "../../offline/inspect/temporary-files.ts";
 import { planRestore, type RestorePlan, type RestoreTarget } from "../../offline/restore/restore-plan.ts";
+import { noReadableSnapshot } from "../../offline/restore/select-file.ts";
 import { sleep } from "../../platform/sleep.ts";
 import { reasons } from "../../wire/errors.ts";
 import { BackupDatabase, type BackupDatabaseOptions } from "./backup-database.ts";
@@ -284,6 +285,12 @@ export class RepositoryArchive implements Archive {
         `${span.name} may belong to an abandoned history: the cluster was restored, and revisions after ${history.newest} are missing.`,
       );
     }
+    // A cluster that is bootstrapped again with the same flags has the same members.
+    const isCompared = checkpoint === undefined || (checkpoint.firstCreated ?? Infinity) <= history.newest;
+    if (span.snapshot?.isUnrecorded === true && !isCompared && checkpoint.revision > history.newest)
+      this.#doubt(
+        `${span.name} has this cluster's members, but no key confirms that it is not of an earlier installation.`,
+      );
     const piece = { span, target, oldest: Number(history.oldest), newest: Math.min(revision, limit) };
     this.#pieces.push(piece);
     const isOldest = history.oldest < (this.#checkpoint?.revision ?? cluster?.oldest ?? Infinity);
@@ -301,7 +308,9 @@ export class RepositoryArchive implements Archive {
 
   #reject(span: Span): "contradicted" {
     this.#contradicted.add(span);
-    this.#warn(`Ignoring ${span.name}: its keys differ from the cluster's, so a restore has abandoned its history.`);
+    this.#warn(
+      `Ignoring ${span.name}: its keys differ from the cluster's, so it is of another installation, or a restore has abandoned its history.`,
+    );
     const { own = [], summaries = [] } = this.#spans ?? {};
     const rest = own.filter((each) => !this.#contradicted.has(each));
     this.#forks = findForks(rest, summaries);
@@ -350,7 +359,8 @@ export class RepositoryArchive implements Archive {
       if (!this.#isOwn(backup)) others.add(backup.clusterId);
       return this.#isOwn(backup);
     });
-    if (spans.isEmpty) throw new Error(`${repository.store.url} holds no backup`);
+    if (spans.isEmpty) throw new Error(noReadableSnapshot(repository.store.url, repository.files));
+    for (const { problem } of repository.files?.unreadable ?? []) this.#warn(problem);
     if (spans.own.length === 0) throw this.#foreignClusterError([...others]);
     if (others.size > 0) {
       this.ignored = `backups of other clusters were ignored; to use them, pass ${clusterFlags([...others])}`;

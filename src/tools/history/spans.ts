@@ -1,11 +1,11 @@
 /** The revisions that a repository holds, and what the order of its backups reveals about restores. */
 import { inHistoryOrder } from "../../backup/backup-order.ts";
 import { relate } from "../../backup/repository/lineage.ts";
-import type { Repository } from "../../backup/repository/repository.ts";
 import { getMetadata } from "../../backup/repository/snapshots.ts";
 import { summarizeTimelines, type TimelineSummary } from "../../backup/repository/timeline-summary.ts";
 import type { Timeline } from "../../backup/repository/timeline.ts";
 import { sampleWindows } from "../../backup/repository/windows.ts";
+import type { Backups } from "../../offline/restore/restore-plan.ts";
 import { listSavedSnapshots, type SavedSnapshot } from "../../offline/restore/select-snapshot.ts";
 
 /** A restorable window of a timeline, or a saved snapshot. Its databases also hold the uncompacted revisions before `from`. */
@@ -22,7 +22,7 @@ export type Span = {
 );
 
 export interface Spans {
-  /** Snapshots and then windows, each in the order of their creation. */
+  /** Snapshot files by revision; then saved snapshots and then windows, each in the order of their creation. */
   readonly own: readonly Span[];
   /** Of all clusters. */
   readonly summaries: readonly TimelineSummary[];
@@ -30,9 +30,15 @@ export interface Spans {
 }
 
 export async function listSpans(
-  { store, timeline }: Repository,
+  { store, timeline, files }: Backups,
   isOwn: (backup: { readonly clusterId: string }) => boolean,
 ): Promise<Spans> {
+  const found = files?.snapshots ?? [];
+  const unrecorded = found.filter(isOwn).map((snapshot): Span => {
+    const { key: name, compactRevision: oldest, revision } = snapshot;
+    return { name, oldest, from: revision, to: revision, snapshot };
+  });
+  if (files?.isSingle === true) return { own: unrecorded, summaries: [], isEmpty: false };
   const snapshots = timeline === undefined ? await listSavedSnapshots(store) : [];
   const backups = [];
   for (const { key, clusterId } of snapshots.filter(isOwn))
@@ -51,7 +57,8 @@ export async function listSpans(
     for (const { from, to } of (await sampleWindows(store, summary)).windows)
       own.push({ name, oldest: from.revision, from: from.revision, to: to.revision, summary });
   }
-  return { own, summaries, isEmpty: snapshots.length === 0 && summaries.every(({ bases }) => bases.length === 0) };
+  const isEmpty = found.length + snapshots.length === 0 && summaries.every(({ bases }) => bases.length === 0);
+  return { own: [...unrecorded, ...own], summaries, isEmpty };
 }
 
 /** A later backup shows that a restore has abandoned the end of a span. */
@@ -76,6 +83,8 @@ export function findForks(spans: readonly Span[], summaries: readonly TimelineSu
 }
 
 function forkBetween(span: Span, successor: Span, summaries: readonly TimelineSummary[]): Fork | undefined {
+  // Nothing shows whether it is older than its successor.
+  if (span.snapshot?.isUnrecorded === true) return undefined;
   const unrecorded = { successor, revision: undefined };
   if (successor.summary === undefined) return successor.to < span.to ? unrecorded : undefined;
   if (successor.summary === span.summary) return undefined;

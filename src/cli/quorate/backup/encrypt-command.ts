@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { hasScheme } from "../../../backup/store/location.ts";
 import type { ObjectStore } from "../../../backup/store/object-store.ts";
 import { putFile, writeChunks } from "../../../backup/store/transfer.ts";
-import { formatOfPath, unsupportedFormat } from "../../../offline/unpack/file-format.ts";
+import { formatOfPath, isUnpackable, unsupportedFormat } from "../../../offline/unpack/file-format.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
 import { tryRemove } from "../../../platform/try-remove.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
@@ -43,7 +43,7 @@ async function encrypt({ args, flags, terminal }: Invocation): Promise<void> {
   const encrypter = createEncrypter(recipients);
   const encryptLocal = (from: string, to: string): Promise<FileDigest> => {
     const format = formatOfPath(disk, from);
-    if (format !== undefined && format !== "zip" && format !== "gzip") {
+    if (format !== undefined && !isUnpackable(format)) {
       const { message } = unsupportedFormat({ name: source }, [format]);
       terminal.error.write(`Warning: quorate cannot restore the result directly, because ${message}\n`);
     }

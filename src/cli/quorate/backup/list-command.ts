@@ -184,8 +184,12 @@ function noteText(note: Note): string[] {
   return note.kind === "mismatch" ? [`MISMATCH after the base at index ${note.index}; see quorate backup verify`] : [];
 }
 
-export function pointJson({ index, revision, timeMs }: Point): { index: number; revision: number; time: string } {
-  return { index, revision, time: formatTime(timeMs) };
+export function pointJson({ index, revision, timeMs }: Point): {
+  index: number;
+  revision: number;
+  time: string | null;
+} {
+  return { index, revision, time: Number.isNaN(timeMs) ? null : formatTime(timeMs) };
 }
 
 function timelineJson(listed: ListedTimeline): object {

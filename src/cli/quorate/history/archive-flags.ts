@@ -5,10 +5,10 @@ import { baseFlag, repositoryFlags } from "../backup/repository-flags.ts";
 export const archiveFlags: readonly FlagSpec[] = [
   {
     name: "from",
-    completes: "directory",
+    completes: "file",
     type: "string",
     initial: "",
-    usage: "backup repository for compacted history: a directory or s3://bucket/prefix",
+    usage: "backup to read: a repository (directory or s3://bucket/prefix), a snapshot file, or a directory of them",
   },
   baseFlag,
   ...repositoryFlags,

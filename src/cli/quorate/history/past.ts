@@ -1,7 +1,5 @@
 /** Opens the history that a command reads: the cluster's, that of `--from`, or both. */
-import { randomUUID } from "node:crypto";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { messageOf } from "../../../base/errors.ts";
 import { parseUserTime } from "../../../base/user-time.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
@@ -14,8 +12,7 @@ import { createNodePlatform } from "../../../platform/node/index.ts";
 import type { Invocation } from "../../shared/command.ts";
 import { badArguments } from "../../shared/failure.ts";
 import { temporaryFilesIn } from "../../shared/snapshot-database.ts";
-import { withRepository } from "../backup/repository-flags.ts";
-import { clusterIdOf } from "../restore/run.ts";
+import { temporaryPath, withBackups } from "../restore/backups.ts";
 import { archiveFlags } from "./archive-flags.ts";
 
 export interface PastOptions {
@@ -48,7 +45,6 @@ export async function withPast<Result>(
     const space = { createFile: temporaryFilesIn(new NodeDisk(mute), [tmpdir()]) };
     return use(new Past({ cluster: await openCluster(), archive: undefined, space, nowMs }));
   }
-  const clusterId = clusterIdOf(flags);
   const role = options.cluster ?? "required";
   const cluster =
     role === "witness"
@@ -59,14 +55,16 @@ export async function withPast<Result>(
           return undefined;
         });
   const platform = createNodePlatform({ log: mute });
-  return withRepository(flags.text("from"), flags, platform, async (repository) => {
+  const onWarning = (message: string): void => report(`Warning: ${message}`);
+  const runningId = cluster?.clusterId.toString(16);
+  return withBackups(flags, { disk: platform.disk, runningId, onWarning }, async (repository) => {
     const archive = new RepositoryArchive({
       platform,
-      repository: { ...repository, clusterId },
+      repository,
       cluster,
       openWitness: role === "witness" ? () => openCluster().catch(() => undefined) : undefined,
       range,
-      path: join(tmpdir(), `.quorate-${randomUUID()}`),
+      path: temporaryPath(),
       report,
       onProgress: ({ done, total }) => terminal.progress?.show(done, total),
     });

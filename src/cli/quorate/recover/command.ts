@@ -49,7 +49,7 @@ export const recoverCommand: Command = {
 
 The old files are renamed and kept, unless the plan says that the disk is too full for that. The command ends by printing how to start each new member. After an interruption, run it again.
 
-A snapshot file may be compressed with zip or gzip, and encrypted with age.`,
+A snapshot file may be compressed with zip, gzip or zstd, and encrypted with age.`,
   example: `  # From this member's disk and another machine's
   quorate recover --from /var/lib/etcd --from root@10.0.0.2:/var/lib/etcd
   # From a compressed snapshot, with the TLS flags of a manifest

@@ -23,8 +23,8 @@ export const restoreCommand: Command = {
       name: "from",
       type: "string",
       initial: "",
-      usage: "backup directory, or s3://bucket/prefix",
-      completes: "directory",
+      usage: "backup directory, s3://bucket/prefix, snapshot file, or directory of snapshot files",
+      completes: "file",
     },
     {
       name: "to-time",

@@ -33,9 +33,14 @@ export function planText({ url, plan, time, bumpRevision, member }: PlanReport):
   const chosen = revision ?? `between ${beforeEnd.revision} and ${end.revision}`;
   const rows = [
     ["Repository", url],
-    timeline === undefined ? ["Cluster", clusterId] : ["Timeline", describeTimeline(timeline)],
+    timeline === undefined
+      ? ["Cluster", base.isUnrecorded === true ? `${clusterId}, derived from its members` : clusterId]
+      : ["Timeline", describeTimeline(timeline)],
     ["Target", describeTarget(target) + (time === undefined ? "" : ` (time zone: ${time.zone})`)],
-    ["Revision", `${chosen}${isLatest ? `; the last change in the backup is from ${formatTime(end.timeMs)}` : ""}`],
+    [
+      "Revision",
+      `${chosen}${isLatest && base.isUnrecorded !== true ? `; the last change in the backup is from ${formatTime(end.timeMs)}` : ""}`,
+    ],
     ["Base", `${base.key} (${describePoint(base)}, ${humanSize(base.size)})`],
     ...(plan.nearestBase === undefined
       ? []
@@ -60,6 +65,8 @@ export function planText({ url, plan, time, bumpRevision, member }: PlanReport):
 
 /** The flags that select the same state on another machine, even if more changes are uploaded meanwhile. */
 function pinnedFlags({ plan, bumpRevision }: PlanReport, { point }: RestoredPoint): string[] {
+  if (plan.base.isUnrecorded === true)
+    return [`--to-revision=${point.revision}`, `--cluster-id=${plan.clusterId}`, `--bump-revision=${bumpRevision}`];
   const target =
     plan.timeline === undefined
       ? [

@@ -18,8 +18,8 @@ import type { Invocation } from "../../shared/command.ts";
 import { ConsoleLogger } from "../../shared/console-logger.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
 import type { FlagSet } from "../../shared/flags.ts";
-import { withRepository } from "../backup/repository-flags.ts";
 import { requireOutside } from "../backup/scratch.ts";
+import { withBackups } from "./backups.ts";
 import { bumpOf, chooseBump } from "./bump.ts";
 import { planText, progressPrinter, reportJson, resultText } from "./report.ts";
 
@@ -42,29 +42,28 @@ export async function runRestore(invocation: Invocation): Promise<void> {
 async function restore(platform: Platform, { flags, terminal }: Invocation): Promise<void> {
   const format = flags.text("write-out");
   const { target, time } = targetOf(flags, platform.clock.now());
-  const clusterId = clusterIdOf(flags);
   const givenBump = bumpOf(flags);
   const member = await memberOf(flags, platform);
   const isDryRun = flags.bool("dry-run");
   if (!isDryRun && flags.text("identity-file") !== "" && flags.text("data-dir") === "")
     requireOutside(flags.text("from"), ".", "data-dir");
   if (!isDryRun) checkRestorePaths(platform.disk, member);
-  await withRepository(flags.text("from"), flags, platform, async (repository) => {
-    const plan = await planRestore({ ...repository, clusterId }, target);
+  const warnings: string[] = [];
+  const onWarning = (message: string): void => {
+    warnings.push(message);
+    terminal.error.write(`Warning: ${message}\n`);
+  };
+  await withBackups(flags, { disk: platform.disk, onWarning }, async (repository) => {
+    const plan = await planRestore(repository, target);
     requireSelected(repository, plan.base);
     // Only a real restore can find that the object is usable after all.
     if (isDryRun && plan.judgement.cause === "damaged" && plan.otherBases.length === 0)
       throw refusalOf(`${describeTarget(target)} in ${repository.store.url}`, plan.judgement, await plan.choices());
     const { bumpRevision, bumpWarnings } = chooseBump(plan, givenBump, platform.clock.now());
-    const warnings: string[] = [];
     const report = { url: repository.store.url, plan, time, bumpRevision, member, warnings };
     if (format === "simple")
       terminal.output.write(planText(report) + (isDryRun ? "Dry run: nothing was changed.\n" : ""));
     terminal.flush();
-    const onWarning = (message: string): void => {
-      warnings.push(message);
-      terminal.error.write(`Warning: ${message}\n`);
-    };
     for (const warning of [...plan.warnings, ...bumpWarnings]) onWarning(warning);
     const onProgress = progressPrinter(terminal.error, platform.clock);
     const result = isDryRun
@@ -95,13 +94,6 @@ function targetOf(flags: FlagSet, nowMs: number): { readonly target: RestoreTarg
       `--to-time is in the future: read in ${time.zone}, it is ${formatTime(time.ms)}, and now is ${formatTime(nowMs)}`,
     );
   return { target: { kind: "time", timeMs: time.ms }, time };
-}
-
-export function clusterIdOf(flags: FlagSet): string | undefined {
-  if (!flags.changed("cluster-id")) return undefined;
-  const text = flags.text("cluster-id");
-  if (!/^[0-9a-f]{1,16}$/i.test(text)) throw badArguments("--cluster-id must be hexadecimal, as backup list prints it");
-  return BigInt(`0x${text}`).toString(16);
 }
 
 async function memberOf(flags: FlagSet, platform: Platform): Promise<MemberOptions> {
