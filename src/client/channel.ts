@@ -35,6 +35,8 @@ export interface ChannelOptions extends LinkOptions {
 }
 
 export class Channel {
+  /** While this endpoint is connected, it takes all calls that name no other. */
+  preferred: string | undefined = undefined;
   readonly #options: ChannelOptions;
   readonly #links: Link[];
   readonly #waiters = new Set<(usable: boolean) => void>();
@@ -84,11 +86,12 @@ export class Channel {
    * Waits for the next usable connection.
    *
    * @param deadline - monotonic milliseconds; undefined = no deadline.
+   * @param only - the endpoint to wait for. Default: any.
    * @throws {GrpcError} DeadlineExceeded, with the last connection error in its message; Canceled after `close` or an abort.
    */
-  async connection(deadline: number | undefined, signal?: AbortSignal): Promise<GrpcClient> {
+  async connection(deadline: number | undefined, signal?: AbortSignal, only?: string): Promise<GrpcClient> {
     for (;;) {
-      const client = this.nextConnection();
+      const client = only === undefined ? this.nextConnection() : this.#connectionTo(only);
       if (client !== undefined) return client;
       if (this.#links.every((link) => link.isClosed))
         throw new GrpcError(Code.Canceled, "grpc: the client connection is closing");
@@ -131,11 +134,17 @@ export class Channel {
 
   /** The next usable connection in round-robin order, without waiting. */
   nextConnection(): GrpcClient | undefined {
+    const preferred = this.preferred === undefined ? undefined : this.#connectionTo(this.preferred);
+    if (preferred !== undefined) return preferred;
     for (let count = 0; count < this.#links.length; count++) {
       const { client } = this.#links[this.#nextIndex++ % this.#links.length];
       if (client !== undefined) return client;
     }
     return undefined;
+  }
+
+  #connectionTo(endpoint: string): GrpcClient | undefined {
+    return this.#links[this.endpoints.indexOf(endpoint)]?.client;
   }
 
   /** Resolves with true when a connection becomes ready, the channel closes or `signal` aborts, and with false at the deadline. */

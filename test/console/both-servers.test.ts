@@ -53,7 +53,7 @@ async function runCommand(page: Page): Promise<void> {
 
 // clusters.test.ts also opens every screen against upstream etcd.
 describe.each(sampleOf(["quorate", "etcd"]))("%s", (product) => {
-  const server = (): string | undefined => (product === "etcd" ? requireUpstreamEtcd("3.6").etcd : undefined);
+  const server = (): string | undefined => (product === "etcd" ? requireUpstreamEtcd("3.7").etcd : undefined);
 
   async function startCluster(size = 1): Promise<[Client, TestCluster]> {
     const cluster = await TestCluster.bootstrap(Array.from({ length: size }, server), ["--bcrypt-cost=4"]);
@@ -92,6 +92,12 @@ describe.each(sampleOf(["quorate", "etcd"]))("%s", (product) => {
     await shows(page.locator(".member-head"), "unreachable");
     await shows(region(page, "Alarms"), "m2 (this member)");
     await shows(region(page, "Identity"), second.peerUrl);
+    await shows(region(page, "Identity"), version);
+    await shows(region(page, "State"), /Last known, as of \d\d:/);
+    await navigate(page, "overview");
+    const row = region(page, "Members").getByRole("row").filter({ hasText: second.endpoint });
+    await shows(row, "values as of");
+    await shows(row.locator(".last-known"), version);
     await navigate(page, "overview?member=1234");
     await shows(page, "no such member");
   });
@@ -168,16 +174,17 @@ describe.each(sampleOf(["quorate", "etcd"]))("%s", (product) => {
       "/team/a/new",
       "/team/a/old",
     ]);
-    await shows(region(page, "Details"), "quorate undelete /team/a/ --endpoints=");
+    await shows(region(page, "Details"), "quorate undelete --key=/team/a/old --deletion=");
     for (const [index, value] of ["unusual", "last value", "old value", "unusual"].entries()) {
-      await links.nth(index).click();
+      await links.first().click();
       await shows(region(page, "Details").locator(".code"), value);
       if (index === 1) await shows(region(page, "Details"), `Deleted at revision ${revision}.`);
       if (index === 1) await expectAccessible(page);
       await runCommand(page);
+      await shows(region(page, "Details"), "The key exists again");
+      expect(await links.count()).toBe(3 - index);
     }
     expect(await get(client, "/team/a/new")).toBe("last value");
-    await page.getByLabel("Prefix").press("Enter");
     await shows(page, "No deleted keys found");
 
     await page.getByLabel("Prefix").fill("");
@@ -188,6 +195,8 @@ describe.each(sampleOf(["quorate", "etcd"]))("%s", (product) => {
     await links.filter({ hasText: "secrets" }).click();
     await shows(region(page, "Details").locator(".code"), "Secret");
     expect(await page.content()).not.toMatch(new RegExp(`hunter2|${btoa("hunter2")}`));
+    await page.getByRole("switch", { name: "Reveal secrets" }).click();
+    await shows(region(page, "Details").locator(".code"), btoa("hunter2"));
 
     await remove(client, "/team/a/kept");
     await restrictUsers(client);
@@ -200,6 +209,59 @@ describe.each(sampleOf(["quorate", "etcd"]))("%s", (product) => {
     expect(await restricted.locator(".list .name").allInnerTexts()).toEqual(["/team/a/kept"]);
     await navigate(restricted, "keys?view=deleted&prefix=/team/b/");
     await shows(restricted, "Not permitted");
+  });
+
+  test("a command carries the endpoints and user of variables, no password, and restores no other key", async () => {
+    const [client] = await startCluster();
+    for (const key of ["/cfg/db", "/cfg/db-password"]) await put(client, key, "value");
+    await remove(client, "/cfg/", "/cfg0");
+    await restrictUsers(client);
+    const variables = { ETCDCTL_ENDPOINTS: client.endpoints[0], ETCDCTL_USER: "root:root" };
+    await using consoleProcess = await ConsoleProcess.run(
+      program("quorate"),
+      ["console", "--dial-timeout=60s"],
+      variables,
+    );
+    const [{ command = "" }] = (await consoleProcess.call("deleted", { prefix: "/cfg/" })).keys;
+    expect(command).toContain(`ETCDCTL_USER=root ETCDCTL_ENDPOINTS=${client.endpoints[0]} quorate undelete`);
+    const env = { PATH: `${dirname(program("quorate"))}:${process.env["PATH"]}`, ETCDCTL_PASSWORD: "root" };
+    expect(await runAsync("bash", ["-c", `${command} --yes --dial-timeout=60s`], env)).toMatchObject({ code: 0 });
+    const { entries } = await consoleProcess.call("list", { prefix: "/cfg/" });
+    expect(entries.map(({ name }) => name.id)).toEqual(["/cfg/db"]);
+  });
+
+  test("the list and the key show a lease", async () => {
+    const [client] = await startCluster();
+    await client.call(methods.leaseGrant, { ID: 0xabcn, TTL: 7_000n });
+    await put(client, "/leased/a", "", 0xabcn);
+    await put(client, "/leased/b", "");
+    const page = await openPage(browser, (await consoleOf(client)).url, "keys?prefix=/leased/&key=/leased/a");
+    await shows(region(page, "Details"), /0000000000000abc, 1 h \d+ min left/);
+    await shows(page, "2 keys");
+    expect(await page.locator(".list a:has(.badge) .name").allInnerTexts()).toEqual(["a"]);
+  });
+
+  test("Keys stays current while the member that it reads from is frozen", async () => {
+    const [client, cluster] = await startCluster(3);
+    await put(client, "/live/0", "");
+    const leader = await cluster.leader();
+    const [frozen, other] = cluster.members.filter((member) => member !== leader);
+    // The console chooses its member while only that one responds.
+    const consoleProcess = await startConsole([`--endpoints=${frozen.endpoint},${other.endpoint}`]);
+    other.process!.signal("SIGSTOP");
+    await consoleProcess.call("list").finally(() => other.process!.signal("SIGCONT"));
+    const page = await openPage(browser, consoleProcess.url, "keys?prefix=/live/");
+    await shows(page, "1 key");
+    frozen.process!.signal("SIGSTOP");
+    try {
+      await leader.withClient((direct) => put(direct, "/live/1", ""));
+      for (let count = 0; count < 6; count++)
+        expect(await consoleProcess.call("list", { prefix: "/live/" })).toMatchObject({ isStale: false, total: 2 });
+      await shows(page, "2 keys");
+      expect(await page.locator(".notice").count()).toBe(0);
+    } finally {
+      frozen.process!.signal("SIGCONT");
+    }
   });
 
   test("the pages of deleted keys agree with a model of many writes and deletions", async () => {
@@ -250,7 +312,8 @@ describe.each(sampleOf(["quorate", "etcd"]))("%s", (product) => {
 
   test("Load leaves out the console's own requests", async () => {
     const [client] = await startCluster(3);
-    await put(client, "/browsed/key", "value");
+    const revision = await put(client, "/browsed/key", "value");
+    await client.call(methods.compact, { revision: BigInt(revision), physical: true });
     const consoleProcess = await consoleOf(client);
     const load = () => consoleProcess.call("load", { windowSeconds: 3_600, order: "requests" });
     // The first sample of upstream's metrics, while no request is in flight.
@@ -266,7 +329,8 @@ describe.each(sampleOf(["quorate", "etcd"]))("%s", (product) => {
     await navigate(page, "access");
     await shows(page, "No users");
     for (let count = 0; count < 7; count++) await get(client, "/other/key");
-    const reads = async () => (await load()).methods.filter(({ method, requests }) => method !== "Put" && requests > 0);
+    const reads = async () =>
+      (await load()).methods.filter(({ method, requests }) => method !== "Put" && method !== "Compact" && requests > 0);
     await eventually(
       "the other client's reads are all that is counted",
       async () => expect((await reads()).map(({ method, requests }) => `${requests} ${method}`)).toEqual(["7 Range"]),
@@ -274,6 +338,14 @@ describe.each(sampleOf(["quorate", "etcd"]))("%s", (product) => {
     );
     await navigate(page, "load");
     await shows(region(page, "Methods"), "Range");
+    const { total, members } = await load();
+    expect(total.errors).toBe(0);
+    expect(members.reduce((sum, member) => sum + (member.total?.requests ?? 0), 0)).toBe(total.requests);
+    for (const order of ["Bytes", "Errors", "Requests"]) {
+      await press(page.getByRole("group", { name: "Rank by" }), order);
+      await shows(region(page, "Members"), `Share of ${order.toLowerCase()}`);
+    }
+    expect(await region(page, "Members").getByRole("row").count()).toBe(4);
     expect(await region(page, "Methods").innerText()).not.toMatch(/Lease|Txn|Watch|User|Auth/);
     if (product === "etcd") return;
     await shows(page, /Not counted: \d+ requests with the user agent quorate-console/);
@@ -281,7 +353,7 @@ describe.each(sampleOf(["quorate", "etcd"]))("%s", (product) => {
     expect(await region(page, "Top prefixes").innerText()).toContain("/other/");
     const { rows } = await consoleProcess.call("heat");
     const totals = rows.map(({ prefix, requests }) => `${prefix?.text} ${requests.reduce((a, b) => a + b)}`);
-    expect(totals).toEqual(["/other/ 7", "/browsed/ 1"]);
+    expect(totals).toEqual(["/other/ 7", "/browsed/ 1", "undefined 1"]);
     await expectAccessible(page);
   });
 

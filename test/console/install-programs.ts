@@ -7,8 +7,9 @@ import { externalProgram, root } from "../support/process.ts";
 export function setup(): void {
   const options = { cwd: root, stdio: "inherit" } as const;
   if (findChromium() === undefined) execFileSync("bash", [".ci/install-tools", "chromium"], options);
-  if (externalProgram("etcd36") === undefined)
-    execFileSync(process.execPath, ["scripts/fetch-peers.ts", "3.6"], options);
+  for (const release of ["3.6", "3.7"])
+    if (externalProgram(`etcd${release.replace(".", "")}`) === undefined)
+      execFileSync(process.execPath, ["scripts/fetch-peers.ts", release], options);
 }
 
 export function findChromium(): string | undefined {

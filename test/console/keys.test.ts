@@ -179,7 +179,7 @@ test("a key is created, edited, deleted and restored, each after its diff", asyn
   expect(await get(client, "/edit/é")).toBe("first");
 });
 
-test("an edit fails if the key changes during the review, and keeps the typed text", async () => {
+test("after a conflict, the editor shows the other value and keeps the typed text, which Escape does not discard", async () => {
   await put(client, "/race", "original");
   const page = await open("key=/race");
   const dialog = page.getByRole("dialog");
@@ -192,8 +192,32 @@ test("an edit fails if the key changes during the review, and keeps the typed te
   await press(dialog, "Save");
   await shows(dialog, "The key has changed since it was loaded");
   expect(await get(client, "/race")).toBe("theirs");
+  await shows(dialog.locator(".code"), "theirs");
+  await expectAccessible(page);
   await press(dialog, "Back");
+  for (let count = 0; count < 3; count++) await page.keyboard.press("Escape");
+  await press(dialog, "Keep editing");
   expect(await dialog.getByLabel("Value").inputValue()).toBe("mine");
+  await press(dialog, "Review changes");
+  await press(dialog, "Keep my text and review");
+  await shows(dialog.locator(".removed"), "theirs");
+  await press(dialog, "Save");
+  await dialog.waitFor({ state: "detached" });
+  expect(await get(client, "/race")).toBe("mine");
+});
+
+test("a diff shows the removal of a final line feed", async () => {
+  await put(client, "/newline", "hello\n");
+  const page = await open("key=/newline");
+  const dialog = page.getByRole("dialog");
+  await press(page, "Edit");
+  await dialog.getByLabel("Value").fill("hello");
+  await press(dialog, "Review changes");
+  await shows(dialog.locator(".added"), "No newline at the end");
+  await page.keyboard.press("Escape");
+  await press(dialog, "Discard");
+  await dialog.waitFor({ state: "detached" });
+  expect(await get(client, "/newline")).toBe("hello\n");
 });
 
 test("a write under /registry needs a second confirmation", async () => {

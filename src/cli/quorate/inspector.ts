@@ -12,7 +12,7 @@ import { shellOf } from "./doctor/shell.ts";
 
 const defaultTimeoutMs = 5_000;
 
-export function openInspector(context: Context, own?: OwnRequests): Inspector {
+export function openInspector(context: Context, own?: OwnRequests, shell = shellOf(context)): Inspector {
   const { endpoints, security, connect } = context;
   const timeoutMs = context.timeoutMs > 0 ? context.timeoutMs : defaultTimeoutMs;
   let login: Client | undefined;
@@ -20,14 +20,14 @@ export function openInspector(context: Context, own?: OwnRequests): Inspector {
     endpoints,
     timeoutMs,
     clock: new NodeClock(),
-    shell: shellOf(context),
-    async logIn() {
+    shell,
+    async logIn(createClient) {
       // Without a password, logging in again cannot produce a new token.
-      if (login?.hasCredentials !== false) login = await connect(endpoints, false);
+      if (login?.hasCredentials !== false) login = await connect(endpoints, false, undefined, createClient);
       login.close();
       return login.token;
     },
-    connect: (endpoint, token) => connect([endpoint], false, { token }),
+    connect: (endpoint, token, createClient) => connect([endpoint], false, { token }, createClient),
     httpGet: httpGetter({ ...context, timeoutMs }),
     async serverCertificate(endpoint) {
       const { address, serverName, problem } = parseEndpoint(endpoint);

@@ -61,6 +61,8 @@ export interface CallOptions {
   readonly mayBeMissing?: boolean;
   /** Asks the member to omit the call from its load statistics. */
   readonly isDiagnostic?: boolean;
+  /** One of the client's endpoints, which alone may take the call. */
+  readonly endpoint?: string;
 }
 
 function isUnimplemented(error: unknown): boolean {
@@ -217,7 +219,7 @@ export class Client {
   #sourceOf(path: string, { deadline, failoverDeadline }: TimeLimits, options: CallOptions): CallSource {
     const { channel } = this;
     return {
-      connection: () => channel.connection(failoverDeadline, options.signal),
+      connection: () => channel.connection(failoverDeadline, options.signal, options.endpoint),
       options: () => ({
         metadata: this.#metadata(options, path !== methods.authenticate.path),
         // Other reads are repeated after any Unavailable error.

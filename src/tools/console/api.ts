@@ -15,7 +15,7 @@ import type {
 /** `POST /api/METHOD`: the request and the response of each method. */
 export interface Api {
   session: [object, Session];
-  diagnosis: [object, Diagnosis & { timeline: readonly TimelineEvent[] }];
+  diagnosis: [object, Omit<Diagnosis, "members"> & { members: readonly Member[]; timeline: readonly TimelineEvent[] }];
   member: [{ id: string }, MemberDetail];
   users: [{ from: string }, AccountPage<User>];
   roles: [{ from: string }, AccountPage<Role>];
@@ -26,7 +26,8 @@ export interface Api {
   space: [object, { members: readonly Space[]; limitsDifferences: readonly string[] }];
   list: [ListRequest, Listing];
   deleted: [{ prefix: ByteString; from: ByteString }, DeletedKeys];
-  lastValue: [{ key: ByteString; deletedAt: number }, Value];
+  lastValue: [{ key: ByteString; deletedAt: number } & ViewOptions, Value];
+  existing: [{ keys: readonly ByteString[] }, { keys: readonly ByteString[] }];
   change: [{ prefix: ByteString; revision: number }, object];
   key: [{ key: ByteString }, KeyState];
   value: [VersionRequest & { isRaw: boolean }, Value];
@@ -117,7 +118,7 @@ export interface DeletedKeys {
   readonly resolution: number;
   /** Whether the user's roles cover only a part of the prefix. */
   readonly isFiltered: boolean;
-  /** Restores the latest deletion under the prefix. Undefined if `quorate undelete` cannot take the prefix. */
+  /** Restores those of `keys` that have the latest revision. Undefined if there are none, or one cannot be an argument. */
   readonly command: string | undefined;
 }
 
@@ -125,7 +126,7 @@ export interface DeletedKey {
   readonly name: Name;
   /** The revision that deleted it. */
   readonly revision: number;
-  /** Undefined if the key cannot be an argument. */
+  /** Restores only this key. Undefined if the key cannot be an argument. */
   readonly command: string | undefined;
 }
 
@@ -179,8 +180,14 @@ export interface Diff {
   readonly hunks: readonly {
     readonly oldStart: number;
     readonly newStart: number;
-    readonly lines: readonly { readonly type: "context" | "added" | "removed"; readonly text: string }[];
+    readonly lines: readonly {
+      readonly type: "context" | "added" | "removed";
+      readonly text: string;
+      readonly lacksNewline?: true;
+    }[];
   }[];
+  /** Why there are no hunks. */
+  readonly summary: string | undefined;
   readonly isMasked: boolean;
   readonly isTruncated: boolean;
 }
@@ -266,7 +273,12 @@ export interface Space {
   readonly mostRevisedKeys: readonly (SpaceUsage & { readonly name: Name; readonly oldRevisions: number })[];
 }
 
-export interface MemberDetail extends MemberSummary {
+export interface Member extends MemberSummary {
+  /** Set for an unreachable member whose version and figures are those of this earlier instant. */
+  readonly lastSeenAt?: number;
+}
+
+export interface MemberDetail extends Member {
   readonly at: number;
   readonly clusterId: string | undefined;
   readonly clientUrls: readonly string[];

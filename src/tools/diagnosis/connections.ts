@@ -3,7 +3,7 @@
  * user's endpoints. Without a token the calls are still made: a certificate may identify the user, or authentication may be off.
  */
 import { ClientError } from "../../client/client-error.ts";
-import type { CallOptions, Client, Fields } from "../../client/tools/client.ts";
+import type { CallOptions, Client, ClientOptions, Fields } from "../../client/tools/client.ts";
 import type { Method } from "../../client/methods.ts";
 import type { HttpResponse } from "../../http1/fetch.ts";
 import type { Clock } from "../../platform/clock.ts";
@@ -15,6 +15,8 @@ export interface CertificateExpiry {
   readonly notAfter: number;
 }
 
+type CreateClient = ClientOptions["createClient"];
+
 /** How the library reaches a cluster. */
 export interface ClusterAccess {
   readonly endpoints: readonly string[];
@@ -24,8 +26,8 @@ export interface ClusterAccess {
   /** For the commands in findings. */
   readonly shell?: Shell;
   /** Resolves to the token for the user's credentials, if any. */
-  logIn(): Promise<string | undefined>;
-  connect(endpoint: string, token: string | undefined): Promise<Client>;
+  logIn(createClient: CreateClient): Promise<string | undefined>;
+  connect(endpoint: string, token: string | undefined, createClient: CreateClient): Promise<Client>;
   httpGet(endpoint: string, path: string): Promise<HttpResponse>;
   /** Resolves to undefined without TLS, or if the handshake fails. */
   serverCertificate(endpoint: string): Promise<CertificateExpiry | undefined>;
@@ -42,13 +44,15 @@ export class Connections {
   readonly access: ClusterAccess;
   /** Why the last login failed. */
   loginError: unknown = undefined;
+  readonly #createClient: CreateClient;
   readonly #clients = new Map<string, Promise<Client>>();
   #token: string | undefined;
   #login: Promise<void> | undefined;
   #nextLoginMs = -Infinity;
   #isClosed = false;
 
-  constructor(access: ClusterAccess) {
+  constructor(access: ClusterAccess, createClient?: CreateClient) {
+    this.#createClient = createClient;
     this.access = access;
   }
 
@@ -93,7 +97,8 @@ export class Connections {
   #clientOf(endpoint: string): Promise<Client> {
     if (this.#isClosed) throw new ClientError(Code.Canceled, "closed", "the connections are closed");
     let client = this.#clients.get(endpoint);
-    if (client === undefined) this.#clients.set(endpoint, (client = this.access.connect(endpoint, this.#token)));
+    if (client === undefined)
+      this.#clients.set(endpoint, (client = this.access.connect(endpoint, this.#token, this.#createClient)));
     return client;
   }
 
@@ -102,7 +107,7 @@ export class Connections {
     if (this.#login !== undefined && (this.#isClosed || clock.monotonic() < this.#nextLoginMs)) return this.#login;
     this.#nextLoginMs = Infinity;
     this.#login = this.access
-      .logIn()
+      .logIn(this.#createClient)
       .then((token) => this.#useToken(token))
       .catch((error: unknown) => void (this.loginError = error))
       .finally(() => (this.#nextLoginMs = clock.monotonic() + loginIntervalMinMs));

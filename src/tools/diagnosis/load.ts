@@ -42,7 +42,8 @@ type Part = Pick<LoadReport, Table | "seconds" | "total">;
 const noClient = { user: "", address: "", userAgent: "" };
 
 export function mergeLoad(members: readonly MemberLoad[], at: number, selection: LoadSelection): LoadReport {
-  const parts = members.flatMap((member) => partOf(member) ?? []);
+  const byMember = members.map(partOf);
+  const parts = byMember.filter((part) => part !== undefined);
   const seconds = Math.max(0, ...parts.map((part) => part.seconds));
   const total = new LoadSum();
   for (const part of parts) total.add(part.total);
@@ -54,7 +55,11 @@ export function mergeLoad(members: readonly MemberLoad[], at: number, selection:
   return {
     at,
     seconds,
-    members: members.map(({ name, access }) => ({ name, statistics: access })),
+    members: members.map(({ name, access }, index) => ({
+      name,
+      statistics: access,
+      ...(byMember[index] && { total: plain(byMember[index].total) }),
+    })),
     total: plain(total),
     clients: table("clients"),
     methods: table("methods"),

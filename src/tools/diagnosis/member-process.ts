@@ -17,7 +17,9 @@ const cpuSecondsMin = 1;
 export function processOf(member: Source): MemberProcess {
   const { metrics, points } = member;
   const version = metrics?.samples("quorate_build_info").at(0)?.labels["version"];
-  const recent = pointsCovering(points, cpuWindowSeconds).filter(({ cpuMs }) => cpuMs !== undefined);
+  // Sampled points remain after a member has stopped.
+  const current = metrics === undefined ? [] : points;
+  const recent = pointsCovering(current, cpuWindowSeconds).filter(({ cpuMs }) => cpuMs !== undefined);
   const seconds = recent.reduce((sum, point) => sum + point.seconds, 0);
   const cpuSeconds = recent.reduce((sum, { cpuMs = 0 }) => sum + cpuMs / 1000, 0);
   return {

@@ -11,12 +11,24 @@ import { KeyPrefixes } from "../../server/statistics/key-prefixes.ts";
 import { Load } from "../../server/statistics/load-table.ts";
 import { Code } from "../../wire/errors.ts";
 import { RangeRequest, TxnRequest, WatchRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
-import type { Traffic } from "./diagnostic-connections.ts";
 import { weightOf } from "./heat-map.ts";
 import type { PrefixHeatMap } from "./types.ts";
 
 const minuteMs = 60_000;
 const minutesMax = 61;
+
+export interface MethodCount {
+  readonly requests: number;
+  readonly errors: number;
+}
+
+export interface Traffic {
+  /** By the method's short name. */
+  readonly methods: ReadonlyMap<string, MethodCount>;
+  /** As seen by the member. */
+  readonly receivedBytes: number;
+  readonly sentBytes: number;
+}
 
 type Count = (change: Partial<Load>) => void;
 
@@ -133,6 +145,12 @@ function keyOf(path: string, request: Uint8Array): Uint8Array | undefined {
 
 type CounterOf = (path: string, firstRequest: Uint8Array) => Count;
 
+/** Whether the member has counted the failure too, as it does for a timeout. After a lost connection, its counts stay. */
+function isFromMember(error: unknown): boolean {
+  if (!(error instanceof GrpcError) || error.code === Code.Canceled) return false;
+  return error.code !== Code.Unavailable || error.message.startsWith("etcdserver: ");
+}
+
 class CountingClient extends GrpcClient {
   readonly #counterOf: CounterOf;
 
@@ -142,21 +160,23 @@ class CountingClient extends GrpcClient {
   }
 
   override async unary(path: string, request: Uint8Array, options?: CallOptions): Promise<Uint8Array> {
+    if (options?.signal?.aborted === true) return super.unary(path, request, options);
     const count = this.#counterOf(path, request);
     // Counted in advance: a concurrent scrape may see the request before its response arrives here.
     count({ requests: 1, receivedBytes: request.length });
-    try {
-      const response = await super.unary(path, request, options);
-      count({ sentBytes: response.length });
-      return response;
-    } catch (error) {
-      const code = error instanceof GrpcError ? error.code : Code.Unavailable;
-      // The member may not have received the request, or may have completed it. When in doubt, its counts stay.
-      if (code === Code.Unavailable || code === Code.DeadlineExceeded)
-        count({ requests: -1, receivedBytes: -request.length });
-      else if (code !== Code.Canceled) count({ errors: 1 });
-      throw error;
-    }
+    // A member may count a canceled call as an error, a success or not at all. So the call continues without its caller.
+    const { signal, ...uncanceled } = options ?? {};
+    const response = super.unary(path, request, uncanceled);
+    response.then(
+      ({ length }) => count({ sentBytes: length }),
+      (error: unknown) => count(isFromMember(error) ? { errors: 1 } : { requests: -1, receivedBytes: -request.length }),
+    );
+    if (signal === undefined) return response;
+    return new Promise((resolve, reject) => {
+      const cancel = (): void => reject(new GrpcError(Code.Canceled, "context canceled"));
+      signal.addEventListener("abort", cancel, { once: true });
+      response.then(resolve, reject).finally(() => signal.removeEventListener("abort", cancel));
+    });
   }
 
   override stream(path: string, options?: CallOptions): ClientStream {

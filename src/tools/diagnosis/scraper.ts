@@ -4,7 +4,7 @@ import { printableText } from "../../base/printable-text.ts";
 import { slowFsyncSeconds } from "../../server/statistics/metric-history.ts";
 import { operationKind } from "../../server/statistics/operations.ts";
 import type { ClusterAccess } from "./connections.ts";
-import type { MethodCount, Traffic } from "./diagnostic-connections.ts";
+import type { MethodCount, Traffic } from "./own-requests.ts";
 import { Metrics } from "../../base/metrics-reader.ts";
 import { type RequestTimes, requestTimesOf, timesSince } from "./request-times.ts";
 import { mayServeHttp, type SurveyedMember } from "./survey.ts";

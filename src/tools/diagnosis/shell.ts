@@ -19,7 +19,9 @@ export type Supervisor =
 export interface Shell {
   /** Quoted connection flags, except `--endpoints` and those that variables set: a flag must not repeat a variable. */
   readonly flags: readonly string[];
-  /** Empty if they are the default or come from `ETCDCTL_ENDPOINTS`. */
+  /** Quoted `NAME=VALUE` words for the variables that the shell may lack, except `ETCDCTL_ENDPOINTS`. */
+  readonly variables?: readonly string[];
+  /** Empty if they are the default, or if the shell has them in `ETCDCTL_ENDPOINTS`. */
   readonly endpoints: readonly string[];
   readonly hasEndpointsVariable: boolean;
   /** What this machine's files reveal about how the members run. */
@@ -42,9 +44,11 @@ export function connected(
   endpoint?: string | readonly string[],
 ): string {
   const endpoints = (endpoint === undefined ? shell.endpoints : [endpoint].flat()).map(printableEndpoint).join(",");
-  if (endpoints === "") return [command, ...shell.flags].join(" ");
-  const words = shell.hasEndpointsVariable
-    ? [`ETCDCTL_ENDPOINTS=${shellQuote(endpoints)}`, command]
-    : [command, `--endpoints=${shellQuote(endpoints)}`];
-  return [...words, ...shell.flags].join(" ");
+  const words =
+    endpoints === ""
+      ? [command]
+      : shell.hasEndpointsVariable
+        ? [`ETCDCTL_ENDPOINTS=${shellQuote(endpoints)}`, command]
+        : [command, `--endpoints=${shellQuote(endpoints)}`];
+  return [...(shell.variables ?? []), ...words, ...shell.flags].join(" ");
 }

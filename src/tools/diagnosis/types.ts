@@ -222,7 +222,12 @@ export interface LoadReport {
   readonly at: number;
   /** The time that the totals cover: divide by it for rates. 0 before the second sample of an upstream cluster. */
   readonly seconds: number;
-  readonly members: readonly { readonly name: string; readonly statistics: StatisticsAccess }[];
+  readonly members: readonly {
+    readonly name: string;
+    readonly statistics: StatisticsAccess;
+    /** The member's part of the total. Absent if unknown. */
+    readonly total?: Load;
+  }[];
   readonly total: Load;
   readonly clients: readonly LoadRow[];
   readonly methods: readonly LoadRow[];

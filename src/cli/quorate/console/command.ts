@@ -1,5 +1,6 @@
 /** `quorate console`: flags and help. The server and the page's assets are loaded only when it runs. */
 import type { Command } from "../../shared/command.ts";
+import { encryptionConfigFlag } from "../get/value-flags.ts";
 import { snapshotFlags } from "../snapshot-flags.ts";
 
 export const consoleCommand: Command = {
@@ -36,6 +37,7 @@ export const consoleCommand: Command = {
       completes: "file",
     },
     { name: "listen-key", type: "string", initial: "", usage: "key file of --listen-cert", completes: "file" },
+    encryptionConfigFlag,
     ...snapshotFlags,
   ],
   run: async (invocation) => (await import("./run.ts")).runConsole(invocation),

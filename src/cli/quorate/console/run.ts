@@ -16,6 +16,7 @@ import type { Invocation } from "../../shared/command.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
 import type { FlagSet } from "../../shared/flags.ts";
 import { shellOf } from "../doctor/shell.ts";
+import { decryptorOf } from "../get/view-options.ts";
 import { openInspector } from "../inspector.ts";
 import { wantsJson } from "../output-format.ts";
 import { measureSnapshotFile } from "../space/snapshot.ts";
@@ -50,6 +51,7 @@ interface Source {
 
 async function openSnapshot({ flags, terminal }: Invocation): Promise<Source> {
   if (flags.bool("allow-writes")) throw badArguments("--snapshot and --allow-writes cannot be combined");
+  if (flags.changed("encryption-config")) throw badArguments("--snapshot and --encryption-config cannot be combined");
   if (flags.text("snapshot") === "") throw badArguments("--snapshot must name a file");
   const options = { limit: spacePrefixes, terminal, identityFile: flags.text("identity-file") };
   return { handlers: createSnapshotHandlers(await measureSnapshotFile(flags.text("snapshot"), options)) };
@@ -58,6 +60,7 @@ async function openSnapshot({ flags, terminal }: Invocation): Promise<Source> {
 async function openCluster(invocation: Invocation): Promise<Source> {
   const { flags } = invocation;
   if (flags.changed("identity-file")) throw badArguments("--identity-file needs --snapshot");
+  const decryptor = decryptorOf(flags);
   const own = new OwnRequests("quorate-console", new NodeClock());
   const context = await openContext(invocation, { isQuiet: true, userAgent: own.userAgent });
   if (context.timeoutMs <= 0) throw badArguments("the console needs a positive --command-timeout");
@@ -66,8 +69,9 @@ async function openCluster(invocation: Invocation): Promise<Source> {
   await connection.client().catch((error: unknown) => {
     if (apiErrorOf(error).kind !== "unreachable") throw error;
   });
-  const inspector = openInspector(context, own);
-  const backend = { connection, inspector, shell: shellOf(context), allowsWrites: flags.bool("allow-writes") };
+  const shell = shellOf(context, { mayLackVariables: true });
+  const inspector = openInspector(context, own, shell);
+  const backend = { connection, inspector, shell, allowsWrites: flags.bool("allow-writes"), decryptor };
   return { handlers: createHandlers(backend), close: () => inspector.close() };
 }
 

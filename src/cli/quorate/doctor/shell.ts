@@ -7,6 +7,7 @@ import { type ChartPod, chartPodAt } from "../../../tools/diagnosis/chart-pods.t
 import type { Shell, Supervisor } from "../../../tools/diagnosis/shell.ts";
 import { shellQuote } from "../../../base/shell-quote.ts";
 import type { ConnectionFlag, Context } from "../../etcdctl/connect.ts";
+import { variableOf } from "../../etcdctl/global-flags.ts";
 
 const unitDirectories = [
   "/etc/systemd/system",
@@ -15,11 +16,18 @@ const unitDirectories = [
   "/lib/systemd/system",
 ];
 
-export function shellOf(context: Context): Shell {
+/**
+ * @param mayLackVariables - the commands may be pasted into another shell. They then set the variables themselves, because a flag
+ * would be rejected in a shell that has its variable.
+ */
+export function shellOf(context: Context, { mayLackVariables = false } = {}): Shell {
   const source = context.connectionFlags.find(({ name }) => name === "endpoints")?.source;
+  const settings = context.connectionFlags.filter(({ name }) => name !== "endpoints" && name !== "password");
+  const variables = settings.filter((flag) => flag.source === "variable" && mayLackVariables);
   return {
-    flags: context.connectionFlags.filter((flag) => flag.source !== "variable").flatMap(flagWord),
-    endpoints: source === undefined || source === "variable" ? [] : context.endpoints,
+    flags: settings.filter((flag) => flag.source !== "variable").map((flag) => `--${flag.name}=${quotedValue(flag)}`),
+    variables: variables.map((flag) => `${variableOf(flag.name)}=${quotedValue(flag)}`),
+    endpoints: source === undefined || (source === "variable" && !mayLackVariables) ? [] : context.endpoints,
     hasEndpointsVariable: source === "variable",
     supervisor: localSupervisor(context),
     pod: ownPod(),
@@ -34,11 +42,11 @@ function ownPod(): ChartPod | undefined {
 }
 
 /** Secrets are never printed: the command asks for the password, and takes a token from `$TOKEN`. */
-function flagWord({ name, value }: ConnectionFlag): string[] {
-  if (name === "endpoints" || name === "password") return [];
-  if (name === "auth-jwt-token") return ['--auth-jwt-token="${TOKEN:?set it to your token}"'];
-  if (name === "user") return [`--user=${shellQuote(value.split(":")[0])}`];
-  return [`--${name}=${shellQuote(["cacert", "cert", "key"].includes(name) ? resolve(value) : value)}`];
+function quotedValue({ name, value, source }: ConnectionFlag): string {
+  if (name === "auth-jwt-token")
+    return `"\${${source === "variable" ? variableOf(name) : "TOKEN"}:?set it to your token}"`;
+  if (name === "user") return shellQuote(value.split(":")[0]);
+  return shellQuote(["cacert", "cert", "key"].includes(name) ? resolve(value) : value);
 }
 
 function localSupervisor({ security, endpoints, distribution }: Context): Supervisor | undefined {

@@ -1,6 +1,8 @@
 /** Keys as strings with one character per byte. They compare in etcd's order and survive JSON and URLs. */
+import { isUtf8 } from "node:buffer";
 import { asBuffer, prefixEnd } from "../../../base/bytes.ts";
 import { printableKey } from "../../../base/printable-key.ts";
+import { shellQuote } from "../../../base/shell-quote.ts";
 import type { ByteString, Name } from "../api.ts";
 
 /** Compares greater than every key. */
@@ -25,6 +27,13 @@ export function toBytes(text: ByteString): Uint8Array {
 /** @param shownFrom - bytes of `id` that the text leaves out. */
 export function nameOf(id: ByteString, shownFrom = 0): Name {
   return { id, text: printableKey(toBytes(id.slice(shownFrom)), nameCharactersMax) };
+}
+
+/** Quoted for a shell, in printable characters. No argument can contain a zero byte. */
+export function shellWord(id: ByteString): string {
+  const bytes = Buffer.from(id, "latin1");
+  if (isUtf8(bytes) && !/\p{C}/u.test(bytes.toString())) return shellQuote(bytes.toString());
+  return `$'${id.replace(/[^\w/.-]/g, (byte) => `\\${byte.charCodeAt(0).toString(8).padStart(3, "0")}`)}'`;
 }
 
 export function prefixRange(prefix: ByteString): KeyRange {

@@ -3,14 +3,22 @@
  *
  * A quorate member replays the deletions. Upstream etcd would apply no write meanwhile, so its history is sampled instead.
  */
-import { isUtf8 } from "node:buffer";
 import { ClusterHistory, isCompacted } from "../../history/cluster-history.ts";
 import { replaysWithoutBlocking } from "../../history/key-presence.ts";
 import { connected, type Shell } from "../../diagnosis/shell.ts";
-import { shellQuote } from "../../../base/shell-quote.ts";
+import type { ViewOptions } from "../../kubernetes/view.ts";
 import type { Api, ByteString, DeletedKeys, Value } from "../api.ts";
 import { ApiError } from "./api-error.ts";
-import { intersect, type KeyRange, nameOf, prefixRange, rangeFields, toBytes, toByteString } from "./byte-string.ts";
+import {
+  intersect,
+  type KeyRange,
+  nameOf,
+  prefixRange,
+  rangeFields,
+  shellWord,
+  toBytes,
+  toByteString,
+} from "./byte-string.ts";
 import { type Deletions, sampleDeletions } from "./deletion-samples.ts";
 import { readValue } from "./key-values.ts";
 import { ReadableKeys } from "./readable-keys.ts";
@@ -40,17 +48,19 @@ export async function listDeletedKeys(
     const { found, next, resolution } = (await replaysWithoutBlocking(client, options))
       ? await replayDeletions(reader, history, ranges)
       : await sampleDeletions(reader, history, { ranges, keyCount, limit: keysPerPage });
+    const latest = Math.max(...found.map(({ revision }) => revision));
+    const latestKeys = found.filter(({ revision }) => revision === latest).map(({ key }) => key);
     return {
       keys: found.map(({ key, revision }) => ({
         name: nameOf(key),
         revision,
-        command: undeleteCommand(shell, key, ` --rev=${revision - 1}`),
+        command: undeleteCommand(shell, [key], revision),
       })),
       next,
       resolution,
       compactRevision: Number(history.compactRevision),
       isFiltered: keys.isFiltered,
-      command: keys.isFiltered ? undefined : undeleteCommand(shell, prefix, ""),
+      command: undeleteCommand(shell, latestKeys, latest),
     };
   };
   for (let attempt = 1; ; attempt++) {
@@ -62,13 +72,22 @@ export async function listDeletedKeys(
   }
 }
 
-/** With secrets masked. @throws {ApiError} if the key did not exist before `deletedAt`. */
-export async function readLastValue(reader: Reader, key: ByteString, deletedAt: number): Promise<Value> {
+/** Those of `keys` that exist now. @throws {ClientError} */
+export async function existingKeys(reader: Reader, keys: readonly ByteString[]): Promise<ByteString[]> {
+  if (keys.length > keysPerPage) throw new ApiError("invalid", `At most ${keysPerPage} keys can be checked.`);
+  const responses = await reader.ranges(keys.map((key) => ({ key: toBytes(key), countOnly: true })));
+  return keys.filter((_, at) => responses[at].count > 0n);
+}
+
+/** @throws {ApiError} if the key did not exist before `deletedAt`. */
+export async function readLastValue(
+  reader: Reader,
+  { key, deletedAt, ...view }: { key: ByteString; deletedAt: number } & ViewOptions,
+): Promise<Value> {
   const request = { key: toBytes(key), keysOnly: true, revision: BigInt(Math.max(1, deletedAt - 1)) };
   const kv = (await reader.range(request)).kvs.at(0);
   if (kv === undefined) throw new ApiError("not-found", `The key did not exist before revision ${deletedAt}.`);
-  const view = { isRaw: false, revealSecrets: false, showManagedFields: false };
-  return readValue(reader, { key, revision: Number(kv.modRevision), ...view });
+  return readValue(reader, { key, revision: Number(kv.modRevision), isRaw: false, ...view });
 }
 
 async function replayDeletions(
@@ -101,14 +120,8 @@ async function replayDeletions(
   return { found, next, resolution: 1 };
 }
 
-/** Undefined for an empty prefix, which the command rejects, and for a zero byte, which no argument can contain. */
-function undeleteCommand(shell: Shell, prefix: ByteString, flags: string): string | undefined {
-  if (prefix === "" || prefix.includes("\0")) return undefined;
-  const bytes = Buffer.from(prefix, "latin1");
-  const word = isUtf8(bytes)
-    ? shellQuote(bytes.toString())
-    : `$'${prefix.replace(/[^\w/.-]/g, (byte) => `\\${byte.charCodeAt(0).toString(8).padStart(3, "0")}`)}'`;
-  return prefix.startsWith("-")
-    ? `${connected({ shell }, `quorate undelete${flags}`)} -- ${word}`
-    : connected({ shell }, `quorate undelete ${word}${flags}`);
+function undeleteCommand(shell: Shell, keys: readonly ByteString[], revision: number): string | undefined {
+  if (keys.length === 0 || keys.some((key) => key.includes("\0"))) return undefined;
+  const selection = keys.map((key) => `--key=${shellWord(key)}`).join(" ");
+  return connected({ shell }, `quorate undelete ${selection} --deletion=${revision}`);
 }

@@ -4,17 +4,20 @@ import type { Inspector } from "../../diagnosis/inspector.ts";
 import { limitsDifferences, limitsOfMembers } from "../../diagnosis/prefix-quotas.ts";
 import type { Shell } from "../../diagnosis/shell.ts";
 import type { MemberSpace } from "../../diagnosis/space.ts";
-import type { Api, VersionRequest, ViewOptions, WriteRequest } from "../api.ts";
+import type { Decryptor } from "../../kubernetes/encryption-config.ts";
+import type { ViewOptions } from "../../kubernetes/view.ts";
+import type { Api, WriteRequest } from "../api.ts";
 import { listRoles, listUsers } from "./accounts.ts";
 import { ApiError } from "./api-error.ts";
 import { backupStatus } from "./backups.ts";
 import type { Connection } from "./connection.ts";
-import { listDeletedKeys, readLastValue } from "./deleted-keys.ts";
+import { existingKeys, listDeletedKeys, readLastValue } from "./deleted-keys.ts";
 import type { Handler } from "./http-server.ts";
 import { awaitChange } from "./key-changes.ts";
 import { listKeys } from "./key-listing.ts";
 import { readDiff, readDraft, readHistory, readKeyState, readValue } from "./key-values.ts";
 import { applyWrite, previewWrite } from "./key-writes.ts";
+import { LastKnown } from "./last-known.ts";
 import { describeLease, listLeases } from "./leases.ts";
 import { memberDetail } from "./member.ts";
 import type { Parameters } from "./parameters.ts";
@@ -32,21 +35,42 @@ export interface Backend {
   /** For the commands that the page offers. */
   readonly shell: Shell;
   readonly allowsWrites: boolean;
+  readonly decryptor: Decryptor | undefined;
 }
 
 type Handlers = { [Method in keyof Api]: (parameters: Parameters, signal: AbortSignal) => Promise<Api[Method][1]> };
 
-export function createHandlers({ connection, inspector, shell, allowsWrites }: Backend): Map<string, Handler> {
+export function createHandlers({
+  connection,
+  inspector,
+  shell,
+  allowsWrites,
+  decryptor,
+}: Backend): Map<string, Handler> {
   const { endpoints, user } = connection;
+  const viewOptions = (p: Parameters): ViewOptions => ({
+    revealSecrets: p.flag("revealSecrets"),
+    showManagedFields: p.flag("showManagedFields"),
+    decryptor,
+  });
+  const versionRequest = (p: Parameters) => ({ key: p.key(), revision: p.count("revision"), ...viewOptions(p) });
+  const lastKnown = new LastKnown();
   const reading =
     <Result>(use: (reader: Reader, parameters: Parameters) => Promise<Result>) =>
-    async (parameters: Parameters, signal: AbortSignal) =>
-      use(await Reader.open(connection, signal), parameters);
+    (parameters: Parameters, signal: AbortSignal) =>
+      Reader.use(connection, signal, (reader) => use(reader, parameters));
   const writing: typeof reading = (use) => (allowsWrites ? reading(use) : rejectWrite);
   const handlers: Handlers = {
     session: async () => ({ endpoints, user, allowsWrites }),
-    diagnosis: async () => ({ ...(await inspector.diagnose()), timeline: inspector.timeline() }),
-    member: async (p) => memberDetail(p.text("id"), await inspector.observe()),
+    diagnosis: async () => {
+      const diagnosis = await inspector.diagnose();
+      return {
+        ...diagnosis,
+        members: lastKnown.complete(diagnosis.members, diagnosis.at),
+        timeline: inspector.timeline(),
+      };
+    },
+    member: async (p) => memberDetail(p.text("id"), await inspector.observe(), lastKnown),
     users: reading((reader, p) => listUsers(reader, p.text("from", ""), user)),
     roles: reading((reader, p) => listRoles(reader, p.text("from", ""), user)),
     metrics: (p) =>
@@ -82,7 +106,10 @@ export function createHandlers({ connection, inspector, shell, allowsWrites }: B
     deleted: reading((reader, p) =>
       listDeletedKeys(reader, { prefix: p.bytes("prefix", ""), from: p.bytes("from", "") }, user, shell),
     ),
-    lastValue: reading((reader, p) => readLastValue(reader, p.key(), p.count("deletedAt"))),
+    lastValue: reading((reader, p) =>
+      readLastValue(reader, { key: p.key(), deletedAt: p.count("deletedAt"), ...viewOptions(p) }),
+    ),
+    existing: reading(async (reader, p) => ({ keys: await existingKeys(reader, p.keys("keys")) })),
     change: reading(async (reader, p) => {
       await awaitChange(reader, { prefix: p.bytes("prefix"), revision: p.count("revision") }, user);
       return {};
@@ -113,14 +140,6 @@ export function createSnapshotHandlers(file: MemberSpace): Map<string, Handler> 
 
 function rejectWrite(): Promise<never> {
   return Promise.reject(new ApiError("rejected", "The console is read-only. Start it with --allow-writes."));
-}
-
-function viewOptions(p: Parameters): ViewOptions {
-  return { revealSecrets: p.flag("revealSecrets"), showManagedFields: p.flag("showManagedFields") };
-}
-
-function versionRequest(p: Parameters): VersionRequest {
-  return { key: p.key(), revision: p.count("revision"), ...viewOptions(p) };
 }
 
 function writeRequest(p: Parameters): WriteRequest {

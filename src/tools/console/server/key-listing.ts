@@ -7,6 +7,7 @@
 import type { KeyValue } from "../../../wire/gen/mvccpb/kv.ts";
 import type { ByteString, Entry, Listing, ListRequest, Name } from "../api.ts";
 import { type KeyRange, nameOf, prefixRange, toByteString } from "./byte-string.ts";
+import { withLease } from "./leases.ts";
 import { ReadableKeys } from "./readable-keys.ts";
 import type { Reader } from "./reader.ts";
 
@@ -31,8 +32,26 @@ export async function listKeys(reader: Reader, request: ListRequest, user: strin
     const earlier = await keys.count({ start: range.start, end: window.start });
     const total = earlier + (await keys.count(window));
     const { revision, isStale } = reader;
-    return { ...page, total, folders: foldersOf(request.prefix), isFiltered: keys.isFiltered, revision, isStale };
+    const entries = await withLeases(reader, page.entries);
+    return {
+      ...page,
+      entries,
+      total,
+      folders: foldersOf(request.prefix),
+      isFiltered: keys.isFiltered,
+      revision,
+      isStale,
+    };
   });
+}
+
+/** A scan that has returned no lease may come from a member that omits them. */
+async function withLeases(reader: Reader, entries: readonly Entry[]): Promise<readonly Entry[]> {
+  const keys = entries.filter((entry) => entry.type === "key");
+  if (keys.some(({ hasLease }) => hasLease)) return entries;
+  const responses = await reader.ranges(keys.map(({ name }) => withLease(name.id)));
+  const leased = new Set<Entry>(keys.filter((_, at) => responses[at].kvs.some(({ lease }) => lease !== 0n)));
+  return entries.map((entry) => (leased.has(entry) ? { ...entry, hasLease: true } : entry));
 }
 
 /** The last `foldersMax` folders that lead to `prefix`, and its remainder if it ends inside a name. */

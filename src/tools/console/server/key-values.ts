@@ -1,16 +1,17 @@
 /** One key: its metadata, value, history and diffs. Every value passes through `viewValue`, which masks Secrets. */
 import { hex16 } from "../../../base/hex.ts";
-import { asBuffer } from "../../../base/bytes.ts";
+import { asBuffer, equalBytes } from "../../../base/bytes.ts";
 import { terminalText } from "../../../base/terminal-text.ts";
 import { ClusterHistory } from "../../history/cluster-history.ts";
 import { readKeyHistory, valueAt } from "../../history/key-history.ts";
 import { type DiffHunk, diffValues } from "../../kubernetes/diff.ts";
-import { hexDump, type StoredValue, type ValueView, viewValue } from "../../kubernetes/view.ts";
+import { encryptionOf } from "../../kubernetes/encryption-config.ts";
+import { hexDump, type StoredValue, type ValueView, type ViewOptions, viewValue } from "../../kubernetes/view.ts";
 import type { KeyValue } from "../../../wire/gen/mvccpb/kv.ts";
-import type { ByteString, Diff, Draft, History, KeyState, Value, ViewOptions } from "../api.ts";
+import type { ByteString, Diff, Draft, History, KeyState, Value } from "../api.ts";
 import { ApiError } from "./api-error.ts";
 import { nameOf, toBytes } from "./byte-string.ts";
-import { readLease } from "./leases.ts";
+import { readLease, withLease } from "./leases.ts";
 import type { Reader } from "./reader.ts";
 
 const versionsPerPage = 25;
@@ -20,7 +21,7 @@ const rawBytesMax = 64 << 10;
 const diffLinesMax = 5_000;
 
 export async function readKeyState(reader: Reader, key: ByteString): Promise<KeyState> {
-  const kv = (await reader.range({ key: toBytes(key), keysOnly: true })).kvs.at(0);
+  const kv = (await reader.range(withLease(key))).kvs.at(0);
   const state = { name: nameOf(key), isStale: reader.isStale };
   if (kv === undefined) return state;
   const current = {
@@ -38,7 +39,8 @@ export async function readValue(
   reader: Reader,
   { key, revision, isRaw, ...options }: { key: ByteString; revision: number; isRaw: boolean } & ViewOptions,
 ): Promise<Value> {
-  const view = viewValue(await existingVersion(reader, key, revision), options);
+  const stored = await existingVersion(reader, key, revision);
+  const view = viewValue(stored, options);
   const { format, label, kind, isMasked, problem, raw, size } = view;
   const text = isRaw ? (raw === undefined ? "" : hexDump(raw.subarray(0, rawBytesMax))) : view.text;
   return {
@@ -48,7 +50,7 @@ export async function readValue(
     isTruncated: isRaw ? raw !== undefined && size > rawBytesMax : text.length > textCharactersMax,
     isKubernetes: kind !== undefined,
     isMasked,
-    isEditable: isEditable(view),
+    isEditable: isEditable(view, stored),
     isEncrypted: format === "encrypted",
     problem: problem && terminalText(problem),
   };
@@ -59,13 +61,16 @@ export async function readDraft(
   reader: Reader,
   { key, revision, ...options }: { key: ByteString; revision: number } & ViewOptions,
 ): Promise<Draft> {
-  const view = viewValue(await existingVersion(reader, key, revision), options);
-  if (!isEditable(view)) throw new ApiError("invalid", "This value can be edited only through the API server.");
+  const stored = await existingVersion(reader, key, revision);
+  const view = viewValue(stored, options);
+  if (!isEditable(view, stored)) throw new ApiError("invalid", "This value can be edited only through the API server.");
   if (view.raw === undefined) throw new ApiError("invalid", "Reveal the value before editing it.");
   return draftOf(view.raw);
 }
 
-function isEditable({ format, isCompressed }: ValueView): boolean {
+function isEditable({ format, isCompressed }: ValueView, { value }: StoredValue): boolean {
+  // The format is that of the decrypted value, if there is one.
+  if (encryptionOf(value) !== undefined) return false;
   return !isCompressed && (format === "text" || format === "json" || format === "binary");
 }
 
@@ -127,10 +132,19 @@ export function diffOf(before: StoredValue | undefined, after: StoredValue | und
     const lines = hunk.lines.slice(0, Math.max(0, linesLeft));
     linesLeft -= hunk.lines.length;
     if (lines.length === 0) break;
-    hunks.push({ ...hunk, lines: lines.map(({ type, text }) => ({ type, text: terminalText(text) })) });
+    hunks.push({ ...hunk, lines: lines.map((line) => ({ ...line, text: terminalText(line.text) })) });
   }
   const isMasked = [before, after].some((side) => side !== undefined && viewValue(side, options).isMasked);
-  return { hunks, isMasked, isTruncated: linesLeft < 0 };
+  const summary = hunks.length === 0 ? withoutLines(before, after, options) : undefined;
+  return { hunks, summary, isMasked, isTruncated: linesLeft < 0 };
+}
+
+function withoutLines(before: StoredValue | undefined, after: StoredValue | undefined, options: ViewOptions): string {
+  if (before === undefined || after === undefined) return "The value is empty.";
+  if (equalBytes(before.value, after.value)) return "The value is unchanged.";
+  return diffValues(before, after, { ...options, showManagedFields: true }).length > 0
+    ? "Only the managed fields differ."
+    : "The stored bytes differ, but they decode to the same value.";
 }
 
 /** The value that was written at `revision`. @throws {ApiError} */

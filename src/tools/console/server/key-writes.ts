@@ -1,10 +1,10 @@
 /** Edits, deletions and restores. Each is previewed as a diff, and applied only if the key's revision is unchanged. */
 import { hex16 } from "../../../base/hex.ts";
 import { methods } from "../../../client/methods.ts";
-import { type StoredValue, viewValue } from "../../kubernetes/view.ts";
+import { type StoredValue, type ViewOptions, viewValue } from "../../kubernetes/view.ts";
 import { Compare, Compare_CompareTarget, RequestOp, type TxnRequest } from "../../../wire/gen/etcdserverpb/rpc.ts";
 import type { KeyValue } from "../../../wire/gen/mvccpb/kv.ts";
-import type { Preview, ViewOptions, WriteRequest } from "../api.ts";
+import type { Preview, WriteRequest } from "../api.ts";
 import { ApiError, apiErrorOf } from "./api-error.ts";
 import { nameOf, toBytes } from "./byte-string.ts";
 import { bytesOfDraft, diffOf, existingVersion } from "./key-values.ts";

@@ -1,14 +1,23 @@
 /** Leases with their remaining time. IDs are hexadecimal, as etcdctl prints them. */
 import { hex16 } from "../../../base/hex.ts";
 import { methods } from "../../../client/methods.ts";
-import type { LeaseTimeToLiveResponse } from "../../../wire/gen/etcdserverpb/rpc.ts";
-import type { Lease, LeaseDetail, LeasePage } from "../api.ts";
+import {
+  type LeaseTimeToLiveResponse,
+  type RangeRequest,
+  RangeRequest_SortTarget,
+} from "../../../wire/gen/etcdserverpb/rpc.ts";
+import type { ByteString, Lease, LeaseDetail, LeasePage } from "../api.ts";
 import { ApiError } from "./api-error.ts";
-import { nameOf, toByteString } from "./byte-string.ts";
+import { nameOf, toBytes, toByteString } from "./byte-string.ts";
 import type { Reader } from "./reader.ts";
 
 const leasesPerPage = 50;
 const keysMax = 200;
+
+/** Reads a key with its lease and without its value. etcd 3.7 serves other keys-only ranges from its index, which has no leases. */
+export function withLease(key: ByteString): Partial<RangeRequest> {
+  return { key: toBytes(key), keysOnly: true, sortTarget: RangeRequest_SortTarget.VALUE };
+}
 
 /** @param from - the first ID of the page; empty for the first page. */
 export async function listLeases(reader: Reader, from: string): Promise<LeasePage> {

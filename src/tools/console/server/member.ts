@@ -3,13 +3,14 @@ import { printableText } from "../../../base/printable-text.ts";
 import { alarmsOf } from "../../diagnosis/alarms.ts";
 import { certificatesOf } from "../../diagnosis/checks/certificates.ts";
 import { diagnose } from "../../diagnosis/diagnose.ts";
-import { clusterIdOf, nameOf, type Observation, summarize } from "../../diagnosis/observation.ts";
+import { clusterIdOf, nameOf, type Observation } from "../../diagnosis/observation.ts";
 import { printableEndpoint } from "../../diagnosis/text.ts";
 import type { MemberDetail } from "../api.ts";
 import { ApiError } from "./api-error.ts";
+import type { LastKnown } from "./last-known.ts";
 
 /** @param id - or the name of a member whose ID is unknown. @throws {ApiError} if there is no such member. */
-export function memberDetail(id: string, observation: Observation): MemberDetail {
+export function memberDetail(id: string, observation: Observation, lastKnown: LastKnown): MemberDetail {
   const { at, members, isComplete } = observation;
   const member = members.find((each) => (each.id || each.name) === id) ?? members.find(({ name }) => name === id);
   if (member === undefined) {
@@ -18,8 +19,9 @@ export function memberDetail(id: string, observation: Observation): MemberDetail
       : new ApiError("unreachable", "no member has provided the member list");
   }
   const { clientUrls = [], peerUrls, endpoint = "" } = member;
+  const diagnosis = diagnose(observation, {});
   return {
-    ...summarize(member, observation),
+    ...lastKnown.complete(diagnosis.members, at)[members.indexOf(member)],
     at,
     clusterId: clusterIdOf(observation),
     clientUrls: clientUrls.map(printableEndpoint),
@@ -34,7 +36,7 @@ export function memberDetail(id: string, observation: Observation): MemberDetail
       .sort((a, b) => a.notAfter - b.notAfter),
     reportsCertificates: member.host !== undefined,
     alarms: alarmsIn(observation, member.id),
-    findings: diagnose(observation, {}).findings.filter((finding) => finding.members.includes(member.name)),
+    findings: diagnosis.findings.filter((finding) => finding.members.includes(member.name)),
   };
 }
 

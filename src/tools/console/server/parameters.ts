@@ -36,6 +36,13 @@ export class Parameters {
     return key;
   }
 
+  keys(name: string): ByteString[] {
+    const value = this.#fields[name];
+    if (Array.isArray(value) && value.every((key) => typeof key === "string" && /^[^\u0100-\uffff]+$/.test(key)))
+      return value as ByteString[];
+    throw invalid(name, "an array of keys");
+  }
+
   count(name: string, fallback?: number): number {
     const value = this.#fields[name] ?? fallback;
     if (typeof value !== "number" || !Number.isSafeInteger(value) || value < 0) {

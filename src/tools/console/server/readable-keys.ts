@@ -54,7 +54,7 @@ export class ReadableKeys {
     return count;
   }
 
-  /** The keys of `window`, without values. A folder that spans several of `ranges` appears in several pages. */
+  /** The keys of `window`, without values and, on etcd 3.7, without leases. A folder that spans several of `ranges` appears in several pages. */
   async *scan(window: KeyRange, options: Omit<RangeScan, "read">): AsyncIterable<ScannedPage> {
     const read: RangeScan["read"] = async (request) => {
       const response = await this.#send({ ...request, keysOnly: true });

@@ -103,7 +103,8 @@ function noQuorum(observation: Observation, voters: readonly ObservedMember[]): 
     const summary = "The quorum cannot be checked without credentials";
     const advice = "Log in, or use root's client certificate, which also works without a quorum.";
     const flags = observation.shell.flags.filter((flag) => !flag.startsWith("--user="));
-    const asRoot = connected({ shell: { ...observation.shell, flags } }, "ETCDCTL_USER=root quorate doctor");
+    const variables = observation.shell.variables?.filter((word) => !word.startsWith("ETCDCTL_USER=")) ?? [];
+    const asRoot = connected({ shell: { ...observation.shell, flags, variables } }, "ETCDCTL_USER=root quorate doctor");
     return { ...finding, summary, members: [], advice, steps: [inspect(thisMachine, "Check again as root.", asRoot)] };
   }
   const responding = `${voters.length - missing.length} of ${counted(voters.length, isComplete ? "voter" : "endpoint")}`;

@@ -48,13 +48,22 @@ interface ChoiceProps<Value> {
   options: readonly (readonly [Value, string])[];
   value: Value;
   onChange: (value: Value) => void;
+  /** Why an option cannot be chosen, if so. */
+  obstacleOf?: (value: Value) => string | undefined;
 }
 
-export function Choice<Value>({ label, options, value, onChange }: ChoiceProps<Value>) {
+export function Choice<Value>({ label, options, value, onChange, obstacleOf }: ChoiceProps<Value>) {
   return (
     <div class="choice" role="group" aria-label={label}>
       {options.map(([option, text]) => (
-        <button key={text} type="button" aria-pressed={option === value} onClick={() => onChange(option)}>
+        <button
+          key={text}
+          type="button"
+          aria-pressed={option === value}
+          disabled={obstacleOf?.(option) !== undefined}
+          title={obstacleOf?.(option)}
+          onClick={() => onChange(option)}
+        >
           {text}
         </button>
       ))}

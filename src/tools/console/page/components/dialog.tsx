@@ -9,7 +9,7 @@ interface Props {
   children: ComponentChildren;
 }
 
-/** A modal dialog. The browser traps the focus and handles Escape. */
+/** A modal dialog. The browser traps the focus. Escape only calls `onClose`, which may keep the dialog open. */
 export function Dialog({ title, isNarrow = false, onClose, children }: Props) {
   const dialog = useRef<HTMLDialogElement>(null);
   useLayoutEffect(() => {
@@ -18,6 +18,16 @@ export function Dialog({ title, isNarrow = false, onClose, children }: Props) {
     // Closing returns the focus to the control that opened it.
     return () => element?.close();
   }, []);
+  // The browser ignores a second prevented `cancel` event, but not a prevented key.
+  useLayoutEffect(() => {
+    const onKeyDown = (event: KeyboardEvent): void => {
+      if (event.key !== "Escape" || event.isComposing) return;
+      event.preventDefault();
+      onClose();
+    };
+    addEventListener("keydown", onKeyDown);
+    return () => removeEventListener("keydown", onKeyDown);
+  }, [onClose]);
   return (
     <dialog ref={dialog} class={isNarrow ? "narrow" : ""} aria-label={title} onClose={onClose}>
       <div class="card-head">

@@ -49,8 +49,8 @@ function highlight(line: string): ComponentChildren {
   );
 }
 
-export function DiffView({ diff, unchanged }: { diff: Diff; unchanged: string }) {
-  if (diff.hunks.length === 0) return <p class="empty">{unchanged}</p>;
+export function DiffView({ diff }: { diff: Diff }) {
+  if (diff.hunks.length === 0) return <p class="empty">{diff.summary}</p>;
   return (
     <>
       {diff.isTruncated && <Notice tone="warning">The diff is too long to show in full.</Notice>}
@@ -67,7 +67,7 @@ function Hunk({ oldStart, newStart, lines }: Diff["hunks"][number]) {
   let [oldNumber, newNumber] = [oldStart, newStart];
   return (
     <div class="hunk">
-      {lines.map(({ type, text }, index) => {
+      {lines.map(({ type, text, lacksNewline }, index) => {
         const number = type === "removed" ? oldNumber : newNumber;
         if (type !== "added") oldNumber++;
         if (type !== "removed") newNumber++;
@@ -75,6 +75,7 @@ function Hunk({ oldStart, newStart, lines }: Diff["hunks"][number]) {
           <div key={index} class={`line ${type}`} data-number={number}>
             <span class="sign">{signs[type]}</span>
             <code style={hangingIndent(text)}>{text}</code>
+            {lacksNewline && <span class="line-note">No newline at the end</span>}
           </div>
         );
       })}

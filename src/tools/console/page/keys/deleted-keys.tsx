@@ -1,10 +1,13 @@
-/** The keys under a prefix that were deleted since the last compaction, and the commands that restore them. It searches once. */
+/**
+ * The keys under a prefix that were deleted since the last compaction, and the commands that restore them. It searches once, and then
+ * only checks which of them exist again.
+ */
 import type { ComponentChildren } from "preact";
-import { useState } from "preact/hooks";
+import { useMemo, useState } from "preact/hooks";
 import { counted } from "../../../../base/counted.ts";
 import type { ByteString, DeletedKey, DeletedKeys as Page } from "../../api.ts";
 import { call } from "../client.ts";
-import { Command } from "../components/controls.tsx";
+import { Command, Toggle } from "../components/controls.tsx";
 import { Icon } from "../components/icon.tsx";
 import { Loaded, Notice, State } from "../components/states.tsx";
 import { fromUtf8, utf8 } from "../format.ts";
@@ -12,6 +15,9 @@ import { useQuery } from "../query.ts";
 import { keyLink, link } from "../route.ts";
 import { ValueView } from "./key-detail.tsx";
 import { List, Pager, usePages } from "./list.tsx";
+
+const refreshMs = 2_000;
+const commandNote = "The command prints its plan, and asks before it writes.";
 
 export function DeletedKeys({
   head,
@@ -28,6 +34,8 @@ export function DeletedKeys({
   const query = useQuery([prefix, from, loads], (signal) => call("deleted", { prefix, from }, signal), {
     isCostly: true,
   });
+  const restored = useRestored(query.data);
+  const absent = query.data?.keys.filter(({ name }) => !restored.has(name.id)) ?? [];
   const chosen = query.data?.keys.find(({ name }) => name.id === selected);
   const search = (text: string): void => {
     if (text === fromUtf8(prefix)) setLoads(loads + 1);
@@ -61,8 +69,8 @@ export function DeletedKeys({
                   {counted(page.resolution, "revision")} may be missing; a longer prefix allows more samples.
                 </Notice>
               )}
-              {page.keys.length > 0 ? (
-                <List label="Deleted keys" items={page.keys.map(itemOf)} selected={selected} />
+              {absent.length > 0 ? (
+                <List label="Deleted keys" items={absent.map(itemOf)} selected={selected} />
               ) : page.next === undefined ? (
                 <State icon="search" title="No deleted keys found" />
               ) : (
@@ -70,16 +78,38 @@ export function DeletedKeys({
                   Next continues the search.
                 </State>
               )}
-              <Pager summary={summaryOf(page)} pages={pages} next={page.next} />
+              <Pager summary={summaryOf({ ...page, keys: absent })} pages={pages} next={page.next} />
             </>
           )}
         </Loaded>
       </section>
       <section class="card pane" aria-label="Details">
-        {chosen === undefined ? <LatestDeletion page={query.data} /> : <Detail {...chosen} />}
+        {chosen === undefined ? (
+          <LatestDeletion page={query.data} restored={restored} />
+        ) : restored.has(selected) ? (
+          <State icon="check" title="The key exists again">
+            <a class="in-text" href={keyLink(selected)}>
+              Open the key
+            </a>
+          </State>
+        ) : (
+          <Detail key={selected} {...chosen} />
+        )}
       </section>
     </div>
   );
+}
+
+/** The keys of a page that have existed since it was loaded. */
+function useRestored(page: Page | undefined): ReadonlySet<ByteString> {
+  const restored = useMemo(() => new Set<ByteString>(), [page]);
+  const check = async (signal: AbortSignal): Promise<number> => {
+    const keys = page?.keys.map(({ name }) => name.id).filter((key) => !restored.has(key)) ?? [];
+    if (keys.length > 0) for (const key of (await call("existing", { keys }, signal)).keys) restored.add(key);
+    return restored.size;
+  };
+  useQuery("restored", check, { refresh: refreshMs, generation: page });
+  return restored;
 }
 
 function summaryOf({ keys, compactRevision }: Page): string {
@@ -104,29 +134,31 @@ function PrefixField({ initial, onSearch }: { initial: string; onSearch: (text: 
   );
 }
 
-function LatestDeletion({ page }: { page: Page | undefined }) {
+function LatestDeletion({ page, restored }: { page: Page | undefined; restored: ReadonlySet<ByteString> }) {
+  const latest = Math.max(...(page?.keys.map(({ revision }) => revision) ?? []));
+  const keys = page?.keys.filter(({ revision }) => revision === latest) ?? [];
   return (
     <>
-      {page?.command !== undefined && (page.keys.length > 0 || page.resolution > 1) && (
+      {page?.command !== undefined && !keys.some(({ name }) => restored.has(name.id)) && (
         <div class="detail-head">
-          <h2>Restore the latest deletion under this prefix</h2>
+          <h2>
+            Restore the {counted(keys.length, "listed key")} that revision {latest} deleted
+          </h2>
           <Command text={page.command} />
-          <p class="muted">
-            The command reads the whole history, during which an upstream member applies no write. It prints its plan,
-            and asks before it writes.
-          </p>
+          <p class="muted">{commandNote}</p>
         </div>
       )}
       <State icon="file" title="No key selected">
-        Select a key to see its last value, and the command that restores it. For deletions before the last compaction,
-        quorate undelete needs a backup.
+        Select a key to see its last value, and the command that restores it. quorate undelete also restores a whole
+        prefix or namespace and, from a backup, deletions before the last compaction.
       </State>
     </>
   );
 }
 
 function Detail({ name, revision, command }: DeletedKey) {
-  const request = { key: name.id, deletedAt: revision };
+  const [revealSecrets, setRevealSecrets] = useState(false);
+  const request = { key: name.id, deletedAt: revision, revealSecrets, showManagedFields: false };
   const value = useQuery(request, (signal) => call("lastValue", request, signal));
   return (
     <>
@@ -146,10 +178,15 @@ function Detail({ name, revision, command }: DeletedKey) {
         ) : (
           <>
             <Command text={command} />
-            <p class="muted">The command takes the key as a prefix. It prints its plan, and asks before it writes.</p>
+            <p class="muted">{commandNote}</p>
           </>
         )}
       </div>
+      {(value.data?.isMasked || revealSecrets) && (
+        <div class="toolbar">
+          <Toggle label="Reveal secrets" isOn={revealSecrets} onChange={setRevealSecrets} />
+        </div>
+      )}
       <Loaded query={value}>{(data) => <ValueView value={data} isRaw={false} />}</Loaded>
     </>
   );

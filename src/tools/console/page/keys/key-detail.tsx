@@ -159,7 +159,7 @@ export function ValueView({ value, isRaw }: { value: Value | null; isRaw: boolea
         </State>
       ) : value.isEncrypted ? (
         <State icon="lock" title="Encrypted at rest">
-          Only the API server has the key.
+          With --encryption-config, the console decrypts all but KMS values.
         </State>
       ) : (
         <State icon="file" title="The value is empty" />

@@ -105,7 +105,7 @@ function VersionDiff({ id, modRevision, options, version, onReveal, onRestore }:
         {(diff) => (
           <>
             {diff.isPreviousCompacted && <Notice>The previous version has been compacted.</Notice>}
-            <DiffView diff={diff} unchanged="No visible differences." />
+            <DiffView diff={diff} />
           </>
         )}
       </Loaded>

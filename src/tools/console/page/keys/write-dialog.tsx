@@ -6,7 +6,7 @@ import { Dialog } from "../components/dialog.tsx";
 import { Loaded, Notice } from "../components/states.tsx";
 import { utf8 } from "../format.ts";
 import { useQuery } from "../query.ts";
-import { DiffView } from "./code.tsx";
+import { Code, DiffView } from "./code.tsx";
 
 export type Intent =
   | { readonly type: "create"; readonly prefix: ByteString }
@@ -27,24 +27,53 @@ interface Props {
 export function WriteDialog({ intent, revealSecrets = false, onClose, onWritten }: Props) {
   const hasEditor = intent.type === "create" || intent.type === "edit";
   const [request, setRequest] = useState<WriteRequest | undefined>(hasEditor ? undefined : intent);
+  /** The other writer's version, once the operator has seen it and decided to replace it. */
+  const [accepted, setAccepted] = useState<Pick<WriteRequest, "key" | "modRevision">>();
+  const [hasText, setHasText] = useState(false);
+  const [isLeaving, setLeaving] = useState(false);
+  const leave = (): void => (hasText ? setLeaving(!isLeaving) : onClose());
+  const reviewed = request && accepted?.key === request.key ? { ...request, ...accepted } : request;
   return (
-    <Dialog title={titles[intent.type]} onClose={onClose}>
+    <Dialog title={titles[intent.type]} onClose={leave}>
       {/* The editor stays mounted, so that going back keeps the text. */}
       {hasEditor && (
-        <div hidden={request !== undefined}>
-          <Editor intent={intent} revealSecrets={revealSecrets} onCancel={onClose} onReview={setRequest} />
+        <div hidden={request !== undefined || isLeaving}>
+          <Editor
+            intent={intent}
+            revealSecrets={revealSecrets}
+            onInput={setHasText}
+            onCancel={leave}
+            onReview={setRequest}
+          />
         </div>
       )}
-      {request && (
-        <Review
-          request={request}
-          revealSecrets={revealSecrets}
-          back={hasEditor ? { label: "Back", go: () => setRequest(undefined) } : { label: "Cancel", go: onClose }}
-          onWritten={() => {
-            onWritten(request.key);
-            onClose();
-          }}
-        />
+      {reviewed && (
+        <div hidden={isLeaving}>
+          <Review
+            key={reviewed.modRevision}
+            request={reviewed}
+            revealSecrets={revealSecrets}
+            back={hasEditor ? { label: "Back", go: () => setRequest(undefined) } : { label: "Cancel", go: onClose }}
+            onAccept={(modRevision) => setAccepted({ key: reviewed.key, modRevision })}
+            onWritten={() => {
+              onWritten(reviewed.key);
+              onClose();
+            }}
+          />
+        </div>
+      )}
+      {isLeaving && (
+        <>
+          <Notice tone="warning">Your text has not been saved. Discard it?</Notice>
+          <div class="dialog-foot">
+            <button ref={focus} onClick={() => setLeaving(false)}>
+              Keep editing
+            </button>
+            <button class="primary danger" onClick={onClose}>
+              Discard
+            </button>
+          </div>
+        </>
       )}
     </Dialog>
   );
@@ -53,11 +82,12 @@ export function WriteDialog({ intent, revealSecrets = false, onClose, onWritten 
 interface EditorProps {
   intent: Extract<Intent, { type: "create" | "edit" }>;
   revealSecrets: boolean;
+  onInput: (isChanged: boolean) => void;
   onCancel: () => void;
   onReview: (request: WriteRequest) => void;
 }
 
-function Editor({ intent, revealSecrets, onCancel, onReview }: EditorProps) {
+function Editor({ intent, revealSecrets, onInput, onCancel, onReview }: EditorProps) {
   const [name, setName] = useState(intent.type === "create" ? editableText(intent.prefix) : "");
   const [edited, setEdited] = useState<string>();
   const original = useQuery(intent, async (signal): Promise<Draft> => {
@@ -97,7 +127,10 @@ function Editor({ intent, revealSecrets, onCancel, onReview }: EditorProps) {
               rows={14}
               spellcheck={false}
               value={edited ?? text}
-              onInput={(event) => setEdited(event.currentTarget.value)}
+              onInput={({ currentTarget: { value } }) => {
+                setEdited(value);
+                onInput(value !== text);
+              }}
             />
           </label>
           <div class="dialog-foot">
@@ -127,10 +160,11 @@ interface ReviewProps {
   request: WriteRequest;
   revealSecrets: boolean;
   back: { label: string; go: () => void };
+  onAccept: (modRevision: number) => void;
   onWritten: () => void;
 }
 
-function Review({ request, revealSecrets, back, onWritten }: ReviewProps) {
+function Review({ request, revealSecrets, back, onAccept, onWritten }: ReviewProps) {
   const preview = useQuery(request, (signal) =>
     call("preview", { ...request, revealSecrets, showManagedFields: true }, signal),
   );
@@ -146,6 +180,8 @@ function Review({ request, revealSecrets, back, onWritten }: ReviewProps) {
     call("write", { ...request, isConfirmed }).then(onWritten, (thrown: unknown) => setError(requestErrorOf(thrown)));
   };
   const failure = error ?? preview.error;
+  if (failure?.kind === "conflict")
+    return <Conflict {...{ request, revealSecrets, back, onAccept }} message={failure.message} />;
   return (
     <form onSubmit={submit}>
       {preview.error === undefined && (
@@ -153,7 +189,7 @@ function Review({ request, revealSecrets, back, onWritten }: ReviewProps) {
           {({ name, diff, notes }) => (
             <>
               <p class="mono dialog-key">{name.text}</p>
-              <DiffView diff={diff} unchanged="No visible differences." />
+              <DiffView diff={diff} />
               {notes.map((note) => (
                 <Notice key={note}>{note}</Notice>
               ))}
@@ -191,5 +227,51 @@ function Review({ request, revealSecrets, back, onWritten }: ReviewProps) {
         </button>
       </div>
     </form>
+  );
+}
+
+/** What the other writer has stored. Continuing leads to a new review, against that version. */
+function Conflict({
+  request,
+  revealSecrets,
+  back,
+  onAccept,
+  message,
+}: Omit<ReviewProps, "onWritten"> & { message: string }) {
+  const { key, type } = request;
+  const other = useQuery(key, async (signal) => {
+    const revision = (await call("key", { key }, signal)).current?.modRevision ?? 0;
+    const version = { key, revision, isRaw: false, revealSecrets, showManagedFields: false };
+    return { revision, value: revision === 0 ? undefined : await call("value", version, signal) };
+  });
+  const { data } = other;
+  return (
+    <>
+      <Notice tone="critical">{message}</Notice>
+      <Loaded query={other}>
+        {({ revision, value }) =>
+          value === undefined ? (
+            <p class="empty">The key has been deleted.</p>
+          ) : (
+            <>
+              <p class="dialog-key">
+                The value that revision {revision} stored ({value.label})
+              </p>
+              <Code {...value} />
+            </>
+          )
+        }
+      </Loaded>
+      <div class="dialog-foot">
+        <button ref={focus} onClick={back.go}>
+          {back.label}
+        </button>
+        {data !== undefined && data.revision !== request.modRevision && (type !== "delete" || data.revision > 0) && (
+          <button class="primary" onClick={() => onAccept(data.revision)}>
+            {type === "put" ? "Keep my text and review" : "Review again"}
+          </button>
+        )}
+      </div>
+    </>
   );
 }

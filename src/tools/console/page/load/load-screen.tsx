@@ -1,7 +1,7 @@
-/** The Load screen: traffic by client, prefix and method, slow requests and watchers. */
+/** The Load screen: traffic by client, prefix, method and member, slow requests and watchers. */
 import { useState } from "preact/hooks";
 import { counted } from "../../../../base/counted.ts";
-import type { LoadOrder, LoadReport, LoadRow, SlowRequest, WatcherGroup } from "../../../diagnosis/types.ts";
+import type { DiskLoad, LoadOrder, LoadReport, LoadRow, SlowRequest, WatcherGroup } from "../../../diagnosis/types.ts";
 import { call } from "../client.ts";
 import { Badge, Bar, Card, Choice, Figures, Legend } from "../components/controls.tsx";
 import { Limitations, Loaded, State } from "../components/states.tsx";
@@ -52,21 +52,38 @@ export function LoadScreen() {
       generation: `${windowSeconds} ${order}`,
     },
   );
+  const lacksTimes = query.data !== undefined && !hasTimes(query.data);
+  const shownOrder = lacksTimes && order === "time" ? "requests" : order;
   return (
     <>
       <div class="controls">
         <span class="muted">Last</span>
         <Choice label="Period" options={windows} value={windowSeconds} onChange={setWindowSeconds} />
         <span class="muted">Rank by</span>
-        <Choice label="Rank by" options={orders} value={order} onChange={setOrder} />
+        <Choice
+          label="Rank by"
+          options={orders}
+          value={shownOrder}
+          onChange={setOrder}
+          obstacleOf={(each) => (lacksTimes && each === "time" ? "The members have not timed any request." : undefined)}
+        />
       </div>
       <Loaded query={query}>{(report) => <Report {...report} />}</Loaded>
     </>
   );
 }
 
+function hasDetails({ members }: LoadReport): boolean {
+  return members.some(({ statistics }) => statistics === "available");
+}
+
+function hasTimes(report: LoadReport): boolean {
+  return hasDetails(report) || report.total.timeMs >= timeMinMs;
+}
+
 function Report(report: LoadReport & { order: LoadOrder }) {
   const { members, seconds, watchers, limitations } = report;
+  const order = report.order === "time" && !hasTimes(report) ? "requests" : report.order;
   const has = (access: string): boolean => members.some(({ statistics }) => statistics === access);
   if (!has("available") && !has("unsupported")) {
     return has("not-permitted") ? (
@@ -80,11 +97,19 @@ function Report(report: LoadReport & { order: LoadOrder }) {
     );
   }
   const empty = seconds > 0 ? "No requests in this period." : "Waiting for the next sample.";
-  const top = (title: string, rows: readonly LoadRow[], name: Column<LoadRow>) => (
-    <Card title={title}>
-      <Table label={title} rows={rows} columns={loadColumns(report, name)} empty={empty} />
-    </Card>
-  );
+  const top = (title: string, rows: readonly LoadRow[], name: Column<LoadRow>) => {
+    // Upstream members report bytes only in total.
+    const lacksOrder = order === "bytes" && !hasDetails(report);
+    const columns = loadColumns(report, lacksOrder ? "requests" : order, hasDetails(report), name);
+    return (
+      <Card title={title} hint={lacksOrder ? "By requests: upstream etcd reports bytes only by member" : undefined}>
+        <Table label={title} rows={rows} columns={columns} empty={empty} />
+      </Card>
+    );
+  };
+  const memberRows = members
+    .flatMap(({ name, total }) => (total === undefined ? [] : { name, ...total }))
+    .sort((one, other) => weights[order](other) - weights[order](one));
   const slowWatchers = watchers.reduce((sum, group) => sum + group.slowWatchers, 0);
   return (
     <>
@@ -126,6 +151,22 @@ function Report(report: LoadReport & { order: LoadOrder }) {
         report.methods.filter(({ requests, isOther }) => requests > 0 || !isOther),
         { title: "Method", cell: (row) => row.method },
       )}
+      <Card title="Members">
+        <Table
+          label="Members"
+          rows={seconds > 0 ? memberRows : []}
+          columns={loadColumns<(typeof memberRows)[number]>(report, order, true, {
+            title: "Member",
+            cell: ({ name }) => name,
+          })}
+          empty={empty}
+        />
+      </Card>
+      {report.disks && (
+        <Card title="Disks">
+          <Table label="Disks" rows={report.disks} columns={diskColumns} empty={empty} />
+        </Card>
+      )}
       <Card title="Watchers" hint="Most lag first">
         <Table label="Watchers" rows={watchers} columns={watcherColumns} empty="No watchers." />
       </Card>
@@ -143,12 +184,14 @@ function totalFigures({ total, seconds }: LoadReport): (readonly [string, string
   return figures.map((figure) => (seconds > 0 ? figure : [figure[0], unknown, "waiting for the next sample"]));
 }
 
-/** Upstream members report no times, and no bytes by method. Streams have no latency. Such a total is 0, and unknown. */
-function loadColumns(report: LoadReport & { order: LoadOrder }, name: Column<LoadRow>): Column<LoadRow>[] {
-  const { seconds, total, members } = report;
-  const hasDetails = members.some(({ statistics }) => statistics === "available");
-  const order = hasDetails || report.order === "errors" ? report.order : "requests";
-  const bytes = (value: number): string => size(hasDetails ? value / seconds : undefined);
+/** Upstream members may report no times, and streams have no latency. Such a total is 0, and unknown. */
+function loadColumns<Row extends LoadRow>(
+  { seconds, total }: LoadReport,
+  order: LoadOrder,
+  hasBytes: boolean,
+  name: Column<Row>,
+): Column<Row>[] {
+  const bytes = (value: number): string => size(hasBytes ? value / seconds : undefined);
   const share = (row: LoadRow): number => weights[order](row) / (weights[order](total) || 1);
   return [
     { ...name, kind: "wide", cell: (row) => (row.isOther ? <span class="muted">Other</span> : name.cell(row)) },
@@ -170,6 +213,15 @@ function loadColumns(report: LoadReport & { order: LoadOrder }, name: Column<Loa
     { title: "Errors", kind: "number", cell: (row) => count(row.errors) },
   ];
 }
+
+const diskColumns: readonly Column<DiskLoad>[] = [
+  { title: "Member", kind: "wide", cell: ({ member }) => member },
+  { title: "WAL fsyncs", kind: "number", cell: ({ fsyncs }) => count(fsyncs) },
+  { title: "fsync, mean", kind: "number", cell: ({ fsyncMeanMs }) => latency(fsyncMeanMs) },
+  { title: "fsync, p99", kind: "number", cell: ({ fsyncP99Ms }) => latency(fsyncP99Ms) },
+  { title: "Commit, mean", kind: "number", cell: ({ commitMeanMs }) => latency(commitMeanMs) },
+  { title: "Commit, p99", kind: "number", cell: ({ commitP99Ms }) => latency(commitP99Ms) },
+];
 
 const slowColumns: readonly Column<SlowRequest>[] = [
   { title: "Time", cell: ({ at }) => clockTime(at) },

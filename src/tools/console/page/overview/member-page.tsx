@@ -28,7 +28,8 @@ export function MemberPage({ id, refreshMs }: { id: string; refreshMs: number })
 }
 
 function Member(member: MemberDetail) {
-  const { name, at, error, findings, startedAt } = member;
+  const { name, at, error, findings, startedAt, lastSeenAt } = member;
+  const age = lastSeenAt === undefined ? undefined : `Last known, as of ${clockTime(lastSeenAt)}`;
   return (
     <>
       <div class="controls member-head">
@@ -45,12 +46,12 @@ function Member(member: MemberDetail) {
               ["Cluster ID", <Lines lines={[member.clusterId ?? ""]} />],
               ["Client URLs", <Lines lines={member.clientUrls} />],
               ["Peer URLs", <Lines lines={member.peerUrls} />],
-              ["Version", <Server {...member} />],
+              [age === undefined ? "Version" : "Last version", <Server {...member} />],
               ["Started", startedAt ? `${dateTime(startedAt)}, ${duration((at - startedAt) / 1000)} ago` : unknown],
             ]}
           />
         </Card>
-        <Card title="State">
+        <Card title="State" hint={age}>
           <Facts
             items={[
               ["Term", count(member.term)],

@@ -1,6 +1,7 @@
 /** The Overview screen: findings first, then members, the timeline, charts and backups. */
 import { counted } from "../../../../base/counted.ts";
 import type { Diagnosis, MemberSummary } from "../../../diagnosis/types.ts";
+import type { Member } from "../../api.ts";
 import { call } from "../client.ts";
 import { Card } from "../components/controls.tsx";
 import { Icon } from "../components/icon.tsx";
@@ -89,10 +90,8 @@ function Verdict({ at, findings, members, hasQuorum }: Diagnosis) {
   );
 }
 
-function memberColumns(now: number): Column<MemberSummary>[] {
-  return [
-    { title: "Member", cell: Name },
-    { title: "Role", cell: Role },
+function memberColumns(now: number): Column<Member>[] {
+  const figures: Column<Member>[] = [
     { title: "Server", cell: Server },
     { title: "Term", kind: "number", cell: ({ term }) => count(term) },
     { title: "Revision", kind: "number", cell: ({ revision }) => revision ?? "–" },
@@ -106,6 +105,24 @@ function memberColumns(now: number): Column<MemberSummary>[] {
       cell: ({ startedAt }) => (startedAt ? duration((now - startedAt) / 1000) : "–"),
     },
   ];
+  return [
+    { title: "Member", cell: Name },
+    { title: "Role", cell: RoleAndAge },
+    ...figures.map(({ cell, ...column }) => ({
+      ...column,
+      cell: (member: Member) =>
+        member.lastSeenAt === undefined ? cell(member) : <div class="last-known">{cell(member)}</div>,
+    })),
+  ];
+}
+
+function RoleAndAge(member: Member) {
+  if (member.lastSeenAt === undefined) return <Role {...member} />;
+  return (
+    <span class="two-lines">
+      <Role {...member} /> <span class="muted">values as of {clockTime(member.lastSeenAt)}</span>
+    </span>
+  );
 }
 
 function Name({ name, id, endpoint }: MemberSummary) {
