@@ -12,6 +12,8 @@ test.each([
   ["2026-12-25 11:05 UTC", "2026-12-25T11:05:00.000Z", "UTC"],
   [" 2026-12-25 11:05 ", "2026-12-25T10:05:00.000Z", "Europe/Berlin, UTC+01:00"],
   ["2026-07-01", "2026-06-30T22:00:00.000Z", "Europe/Berlin, UTC+02:00"],
+  ["9:05", "2026-12-25T08:05:00.000Z", "Europe/Berlin, UTC+01:00"],
+  ["00:30:15 +13:00", "2026-12-25T11:30:15.000Z", "UTC+13:00"],
   ["20m ago", "2026-12-25T11:40:00.000Z", "Europe/Berlin, UTC+01:00"],
   ["1 day 2 hours 5 min ago", "2026-12-24T09:55:00.000Z", "Europe/Berlin, UTC+01:00"],
   ["1h30m ago", "2026-12-25T10:30:00.000Z", "Europe/Berlin, UTC+01:00"],
@@ -22,6 +24,8 @@ test.each([
 
 test.each([
   ["", "is not a time"],
+  ["14:5", "is not a time"],
+  ["25:00", "is not a valid date"],
   ["20m", "is not a time"],
   ["20 ago", "is not a time"],
   ["-5m ago", "is not a time"],

@@ -21,19 +21,36 @@ const units: readonly (readonly [RegExp, string])[] = [
 ];
 
 /**
- * Reads RFC 3339, `2026-12-25 14:05` (local time unless a zone follows), `20m ago`, `2 days ago` and `now`.
+ * Reads RFC 3339, `2026-12-25 14:05` (local time unless a zone follows), `14:05` (today), `20m ago`, `2 days ago` and `now`.
  *
  * @throws {Error} also for a local time that a clock change skips or repeats.
  */
 export function parseUserTime(text: string, nowMs: number): UserTime {
   const trimmed = text.trim();
-  const match = absolute.exec(trimmed);
+  const match = absolute.exec(withDate(trimmed, nowMs));
   if (match !== null) return parseAbsolute(trimmed, match);
   const ms = nowMs - (/^now$/i.test(trimmed) ? 0 : parseAge(trimmed));
   if (!Number.isNaN(new Date(ms).getTime())) return userTime(inZone(ms, localZone(ms)));
   throw new Error(
     `${JSON.stringify(text)} is not a time: write 2026-12-25T14:05:00Z, "2026-12-25 14:05" (local time) or "20m ago"`,
   );
+}
+
+/** Gives a time of day the current date of its zone. */
+function withDate(text: string, nowMs: number): string {
+  if (!/^\d\d?:/.test(text)) return text;
+  const zone = absolute.exec(`2000-01-01 ${text}`)?.[8];
+  try {
+    return `${inZone(nowMs, offsetOf(zone) ?? localZone(nowMs))
+      .toPlainDate()
+      .toString()} ${text}`;
+  } catch {
+    return text;
+  }
+}
+
+function offsetOf(zone: string | undefined): string | undefined {
+  return zone && (/[+-].*/.exec(zone)?.[0] ?? "UTC");
 }
 
 /** NaN if the text is not an age. */
@@ -52,7 +69,7 @@ function parseAge(text: string): number {
 function parseAbsolute(text: string, match: RegExpExecArray): UserTime {
   const [, year, month, day, hour = "0", minute = "00", second = "00", fraction = "", zone] = match;
   const wall = `${year}-${month}-${day}T${hour.padStart(2, "0")}:${minute}:${second}.${fraction.padEnd(3, "0")}`;
-  const offset = zone && (/[+-].*/.exec(zone)?.[0] ?? "UTC");
+  const offset = offsetOf(zone);
   let first: Temporal.ZonedDateTime, last: Temporal.ZonedDateTime;
   try {
     // A string's leap second would become 59.
