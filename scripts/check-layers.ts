@@ -198,6 +198,16 @@ const allowed: Record<string, string[]> = {
   "tools/kubernetes": ["base", "wire"],
   "tools/history": [...member, "client", "offline/inspect", "backup", "offline/restore", "tools/kubernetes"],
   "tools/undelete": ["offline/inspect", "base", "platform", "wire", "client", "tools/kubernetes", "tools/history"],
+  "tools/changes": [
+    "offline/inspect",
+    "base",
+    "platform",
+    "wire",
+    "client",
+    "tools/kubernetes",
+    "tools/history",
+    "tools/undelete",
+  ],
   "offline/migrate": [...member, ...serverModules],
   "offline/restore": [...member, ...serverModules, "backup", "offline/inspect", "offline/unpack"],
   "tools/recovery": [
@@ -251,6 +261,7 @@ const allowed: Record<string, string[]> = {
     "tools/kubernetes",
     "tools/history",
     "tools/undelete",
+    "tools/changes",
   ],
   testing: ["base", "platform", "wire", "client", "embed"],
 };

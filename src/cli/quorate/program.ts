@@ -3,6 +3,7 @@ import { globalFlags } from "../etcdctl/global-flags.ts";
 import type { Program } from "../shared/command.ts";
 import { apiVersion, etcdVersion } from "../shared/version.ts";
 import { backupCommand } from "./backup/command.ts";
+import { changesCommand } from "./changes/command.ts";
 import { completionCommand } from "./command-line/completion-command.ts";
 import { execute } from "./command-line/execute.ts";
 import { createHelpCommand } from "./command-line/help.ts";
@@ -36,6 +37,7 @@ export const program: Program = {
     sharedFlags: globalFlags,
     commands: [
       backupCommand,
+      changesCommand,
       completionCommand,
       consoleCommand,
       defragCommand,

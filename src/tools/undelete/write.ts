@@ -155,7 +155,7 @@ function assertSafe({ restored }: Plan, batched: readonly Candidate[], live: Liv
   assert(remaining.size === 0, "undelete writes every planned key");
 }
 
-function isTooLarge(error: unknown): boolean {
+export function isTooLarge(error: unknown): boolean {
   if (!(error instanceof ClientError)) return false;
   const isMessageLimit = error.code === Code.ResourceExhausted && error.description.includes("larger than max");
   return isMessageLimit || error.description === reasons.requestTooLarge.message;

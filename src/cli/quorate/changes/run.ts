@@ -1,0 +1,78 @@
+/** Reads the changes of `quorate changes` from a cluster, a backup or two snapshots. */
+import { tmpdir } from "node:os";
+import { NodeDisk } from "../../../platform/node/disk.ts";
+import { mute } from "../../../platform/quiet-logger.ts";
+import { type ChangeOptions, ChangeSet } from "../../../tools/changes/change-set.ts";
+import { resolveWindow } from "../../../tools/changes/window.ts";
+import { ClusterHistory } from "../../../tools/history/cluster-history.ts";
+import { prefixRange } from "../../../tools/history/history.ts";
+import type { Scope } from "../../../tools/history/scope.ts";
+import { openContext } from "../../etcdctl/connect.ts";
+import type { Invocation } from "../../shared/command.ts";
+import { badArguments, CommandFailure } from "../../shared/failure.ts";
+import { temporaryFilesIn } from "../../shared/snapshot-database.ts";
+import { openSnapshotFile } from "../get/snapshot-file.ts";
+import { wantsJson } from "../get/value-flags.ts";
+import { viewOptions } from "../get/view-options.ts";
+import { archiveFlags } from "../history/archive-flags.ts";
+import { withPast } from "../history/past.ts";
+import { readScope, type ScopeRequest } from "../history/read-scope.ts";
+import { type Listing, partialExitCode, printJson, printText } from "./report.ts";
+import { readBounds, readChangeOptions } from "./window.ts";
+
+type OptionsFor = (scope: Scope) => ChangeOptions;
+
+export async function runChanges(invocation: Invocation): Promise<void> {
+  const { flags, terminal } = invocation;
+  const request = readScope(invocation, { isOptional: true });
+  const common = readChangeOptions(invocation);
+  const optionsFor: OptionsFor = (scope) => ({ ...common(scope), showsAll: flags.bool("all") });
+  const snapshots = flags.take("snapshot");
+  const listing = await (snapshots.length > 0
+    ? compareSnapshots(invocation, snapshots, request, optionsFor)
+    : readHistory(invocation, request, optionsFor));
+  using changes = listing.changes;
+  const diffs = flags.bool("diff") ? viewOptions(flags) : undefined;
+  (wantsJson(flags) ? printJson : printText)(terminal.output, listing, diffs);
+  if (changes.gaps.length > 0 || listing.doubts.length > 0) throw new CommandFailure(partialExitCode, undefined);
+}
+
+async function readHistory(invocation: Invocation, request: ScopeRequest, optionsFor: OptionsFor): Promise<Listing> {
+  const hasBackup = invocation.flags.changed("from");
+  const bounds = readBounds(invocation);
+  if (hasBackup && bounds.since === undefined) throw badArguments("--from needs --since");
+  const opening = openContext(invocation, { isQuiet: true }).then(async ({ connect, timeoutMs }) =>
+    ClusterHistory.open(await connect(), request.firstKey, timeoutMs),
+  );
+  // `withPast` reports why the cluster cannot be read.
+  const liveScope = await opening.then(
+    (cluster) => request.resolve(cluster),
+    () => undefined,
+  );
+  const range = liveScope?.range ?? prefixRange(request.firstKey);
+  return withPast(invocation, { range, openCluster: () => opening, cluster: "optional" }, async (past) => {
+    const window = await resolveWindow(past, bounds);
+    const scope = liveScope ?? (await request.resolve(await past.at(window.until)));
+    const changes = await ChangeSet.read(past, window, optionsFor(scope));
+    return { changes, window, hasBackup, doubts: [...window.uncovered.map(({ message }) => message), ...past.doubts] };
+  });
+}
+
+async function compareSnapshots(
+  { flags, terminal }: Invocation,
+  paths: readonly string[],
+  request: ScopeRequest,
+  optionsFor: OptionsFor,
+): Promise<Listing> {
+  if (paths.length !== 2) throw badArguments("give --snapshot twice: the earlier file, then the later one");
+  const others = ["since", "until", ...archiveFlags.map(({ name }) => name)];
+  const stray = others.find((name) => name !== "identity-file" && flags.changed(name));
+  if (stray !== undefined) throw badArguments(`--snapshot excludes --${stray}`);
+  using files = new DisposableStack();
+  const open = async (path: string) =>
+    files.adopt(await openSnapshotFile(path, terminal, flags.text("identity-file")), (file) => file.close()).history;
+  const [earlier, later] = [await open(paths[0]), await open(paths[1])];
+  const createFile = temporaryFilesIn(new NodeDisk(mute), [tmpdir()]);
+  const changes = await ChangeSet.compare([earlier, later], createFile, optionsFor(await request.resolve(later)));
+  return { changes, window: { since: earlier.newest, until: later.newest }, hasBackup: false, doubts: [] };
+}

@@ -1,0 +1,71 @@
+/** An append-only temporary file of records, each a u32 length and its bytes. Small contents stay in memory. */
+import type { TemporaryFiles } from "../../offline/inspect/temporary-files.ts";
+import { DiskError, type DiskFile } from "../../platform/disk.ts";
+
+const lengthBytes = 4;
+const bufferBytes = 4 << 20;
+
+export class RecordFile {
+  readonly #createFile: TemporaryFiles;
+  #file: DiskFile | undefined;
+  #fileBytes = 0;
+  /** The records after those in the file. */
+  #buffer = Buffer.allocUnsafe(bufferBytes);
+  #used = 0;
+
+  constructor(createFile: TemporaryFiles) {
+    this.#createFile = createFile;
+  }
+
+  /** @returns the offset of the record, which consists of all the parts. */
+  append(...parts: readonly Uint8Array[]): number {
+    const length = parts.reduce((sum, part) => sum + part.length, 0);
+    if (this.#used + lengthBytes + length > this.#buffer.length) this.#flush(lengthBytes + length);
+    const offset = this.#fileBytes + this.#used;
+    this.#used = this.#buffer.writeUInt32LE(length, this.#used);
+    for (const part of parts) {
+      this.#buffer.set(part, this.#used);
+      this.#used += part.length;
+    }
+    return offset;
+  }
+
+  /** @returns an owned copy of the record, or of its first `bytesMax` bytes. */
+  read(offset: number, bytesMax = Infinity): Buffer {
+    const length = this.#copy(offset, lengthBytes).readUInt32LE();
+    return this.#copy(offset + lengthBytes, Math.min(length, bytesMax));
+  }
+
+  *records(): Generator<Buffer> {
+    for (let offset = 0; offset < this.#fileBytes + this.#used;) {
+      const record = this.read(offset);
+      offset += lengthBytes + record.length;
+      yield record;
+    }
+  }
+
+  close(): void {
+    this.#file?.close();
+    this.#file = undefined;
+  }
+
+  #copy(offset: number, length: number): Buffer {
+    const bytes = Buffer.allocUnsafe(length);
+    const at = offset - this.#fileBytes;
+    if (at >= 0) this.#buffer.copy(bytes, 0, at, at + length);
+    else if (this.#file?.readSync(bytes, offset) !== length) throw new Error("the temporary file is closed or short");
+    return bytes;
+  }
+
+  #flush(neededBytes: number): void {
+    try {
+      (this.#file ??= this.#createFile()).writeSync(this.#buffer.subarray(0, this.#used), this.#fileBytes);
+    } catch (cause) {
+      if (!(cause instanceof DiskError)) throw cause;
+      throw new Error(`cannot store the selected writes (${cause.code}): set TMPDIR to a larger disk`, { cause });
+    }
+    this.#fileBytes += this.#used;
+    this.#used = 0;
+    if (neededBytes > this.#buffer.length) this.#buffer = Buffer.allocUnsafe(neededBytes);
+  }
+}
