@@ -42,6 +42,8 @@ function knownFields(value: Json, type: string, path: string, unknown: string[])
   const fields = fieldsByName(type);
   const entries = Object.entries(value).flatMap(([name, content]): [string, Json][] => {
     const field = fields.get(name);
+    // kubectl's validation takes a null for a missing field.
+    if (content === null && field?.shape === "[]") return [[name, []]];
     if (content === undefined || content === null) return [];
     // A value that is stored as JSON has these in embedded objects too.
     if (field === undefined && (name === "apiVersion" || name === "kind")) return [[name, content]];
