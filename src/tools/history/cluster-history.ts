@@ -9,6 +9,7 @@ import { Code, reasons } from "../../wire/errors.ts";
 import { WatchCreateRequest_FilterType, type WatchResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { Event_EventType, type KeyValue } from "../../wire/gen/mvccpb/kv.ts";
 import type { Change, History, KeyRange, ReadOptions } from "./history.ts";
+import { countKeys } from "./key-presence.ts";
 
 const valuesPerPage = 200;
 const keysPerPage = 10_000;
@@ -94,6 +95,23 @@ export class ClusterHistory implements History {
   /** Like {@link replay}, but the member sends no values. */
   async replayDeletions(range: KeyRange, after: bigint, until: bigint, visit: (change: Change) => void): Promise<void> {
     await this.#watch({ ...range, filters: [WatchCreateRequest_FilterType.NOPUT] }, after, until, visit);
+  }
+
+  /** The revisions, newest first, after which a range had fewer keys. Needs no watch, so it does not block upstream etcd. */
+  async *revisionsBeforeDeletions(range: KeyRange): AsyncIterable<bigint> {
+    const revisions = { first: this.oldest, last: this.newest };
+    let later: bigint | undefined;
+    try {
+      for await (const counts of countKeys(this.#client, range, revisions, { timeoutMs: this.#timeoutMs })) {
+        for (const { revision, count } of counts) {
+          if (count > (later ?? count)) yield revision;
+          later = count;
+        }
+      }
+    } catch (error) {
+      // A compaction has removed the rest.
+      if (!isCompacted(error)) throw error;
+    }
   }
 
   async #watch(selection: Selection, after: bigint, until: bigint, visit: (change: Change) => void): Promise<void> {

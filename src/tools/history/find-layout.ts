@@ -20,7 +20,11 @@ const prefixDepthMax = 8;
 /** Those of kubeadm and OpenShift. */
 const usualPrefixes = [defaultEtcdPrefix, "/kubernetes.io"];
 
-/** @throws {Error} if there are several clusters, and the hints select none. */
+export class SeveralClustersError extends Error {
+  override readonly name = "SeveralClustersError";
+}
+
+/** @throws {SeveralClustersError} if there are several clusters, and the hints select none. */
 export async function findLayout(history: History, { etcdPrefix, key }: LayoutHints): Promise<Layout> {
   const segments = key?.split("/").slice(0, prefixDepthMax) ?? [];
   const above = segments.map((_, at) => segments.slice(0, segments.length - at).join("/"));
@@ -38,7 +42,7 @@ export async function findLayout(history: History, { etcdPrefix, key }: LayoutHi
   if (etcdPrefix !== undefined || key !== undefined) return soleLayout(etcdPrefix ?? defaultEtcdPrefix);
   const found = (await clustersIn(history, [prefixRange(keyBytes("/"))])) ?? [];
   if (found.length > 1) {
-    throw new Error(`there are several Kubernetes clusters (${found.join(", ")}); select one with --etcd-prefix`);
+    throw new SeveralClustersError(`there are several Kubernetes clusters (${found.join(", ")}); select one with --etcd-prefix`);
   }
   return found.length === 0 ? soleLayout(defaultEtcdPrefix) : { etcdPrefix: found[0], foreignPrefixes: [] };
 }

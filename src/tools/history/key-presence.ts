@@ -36,36 +36,53 @@ export async function replaysWithoutBlocking(client: Client, options: CallOption
   return (await Promise.all(calls)).every(Boolean);
 }
 
+interface Revisions {
+  readonly first: bigint;
+  readonly last: bigint;
+}
+
 /** The last revision from `first` to `last`, inclusive, at which the key existed. @throws {ClientError} */
 export async function lastPresence(
   client: Client,
   key: Uint8Array,
-  { first, last }: { readonly first: bigint; readonly last: bigint },
+  revisions: Revisions,
   options: CallOptions,
 ): Promise<bigint | undefined> {
-  const lookup = RangeRequest.fromPartial({ key, countOnly: true });
-  const search = async (revisions: readonly bigint[]): Promise<bigint | undefined> => {
+  for await (const counts of countKeys(client, { key }, revisions, options)) {
+    const found = counts.find(({ count }) => count > 0n);
+    if (found !== undefined) return found.revision;
+  }
+  return undefined;
+}
+
+/** The number of keys in a range at each revision from `last` down to `first`, in batches. @throws {ClientError} */
+export async function* countKeys(
+  client: Client,
+  range: { readonly key: Uint8Array; readonly rangeEnd?: Uint8Array },
+  { first, last }: Revisions,
+  options: CallOptions,
+): AsyncIterable<{ revision: bigint; count: bigint }[]> {
+  const lookup = RangeRequest.fromPartial({ ...range, countOnly: true });
+  const search = async (revisions: readonly bigint[]): Promise<{ revision: bigint; count: bigint }[]> => {
     const requests = revisions.map((revision) => ({ ...lookup, revision }));
     if (requests.length === 1)
-      return (await client.call(methods.range, requests[0], options)).count > 0n ? revisions[0] : undefined;
+      return [{ revision: revisions[0], count: (await client.call(methods.range, requests[0], options)).count }];
     const success = requests.map((requestRange) => ({ requestRange }));
     const { responses } = await client.call(methods.txn, { success }, { ...options, isRepeatable: true });
-    return revisions.find((_, at) => responses[at].responseRange?.count === 1n);
+    return revisions.map((revision, at) => ({ revision, count: responses[at].responseRange?.count ?? 0n }));
   };
-  let size = Math.min(lookupsPerRequestMax, Math.ceil(keyBytesPerRequestMax / key.length));
+  let size = Math.min(lookupsPerRequestMax, Math.ceil(keyBytesPerRequestMax / (lookup.key.length + lookup.rangeEnd.length)));
   for (let next = last, width = 1; next >= first;) {
     const batches: bigint[][] = [];
     let revision = next;
     while (batches.length < width && revision >= first)
       batches.push(Array.from({ length: Math.min(size, Number(revision - first) + 1) }, () => revision--));
     try {
-      const found = (await Promise.all(batches.map(search))).find((each) => each !== undefined);
-      if (found !== undefined) return found;
+      yield (await Promise.all(batches.map(search))).flat();
       [next, width] = [revision, concurrentRequests];
     } catch (error) {
       if (size === 1 || !isClientError(error, reasons.tooManyOps.message)) throw error;
       size >>= 1;
     }
   }
-  return undefined;
 }

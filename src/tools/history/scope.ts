@@ -1,7 +1,7 @@
 /** The keys that a command selects from a history. Here a key is a string with one character for each byte. */
 import { asBuffer, emptyBytes } from "../../base/bytes.ts";
 import { type Layout, locateObject, placeOf } from "../kubernetes/layout.ts";
-import { type KeyRange, prefixRange } from "./history.ts";
+import { isInRange, type KeyRange, prefixRange } from "./history.ts";
 
 export interface Scope extends Layout {
   readonly range: KeyRange;
@@ -44,6 +44,16 @@ export function namespaceScope(name: string, layout: Layout): Scope {
   const admits = (key: string, value: Uint8Array): boolean =>
     key === namespace.key || locateObject(key, value, layout)?.namespace === name;
   return { ...layout, ...unrestricted, range: objectsRange(layout), filter, admits, namespace };
+}
+
+/** Only the objects of some resources. The result is no longer a whole namespace. @param paths - as in `RegistryKey.resource`. */
+export function withResources(scope: Scope, paths: readonly string[]): Scope {
+  const starts = paths.map((path) => `${scope.etcdPrefix}/${path}/`).toSorted();
+  const filter = (bytes: Uint8Array): boolean =>
+    paths.includes(placeOf(keyText(bytes), scope)?.resource ?? "") && scope.filter?.(bytes) !== false;
+  const own = { key: keyBytes(starts[0]), rangeEnd: prefixRange(keyBytes(starts.at(-1)!)).rangeEnd };
+  const isNarrower = isInRange(scope.range, own.key) && isInRange(scope.range, own.rangeEnd);
+  return { ...scope, range: isNarrower ? own : scope.range, filter, namespace: undefined };
 }
 
 /** Includes the keys of all objects of the cluster. */

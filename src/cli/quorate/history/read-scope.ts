@@ -1,20 +1,19 @@
-/** Turns a prefix and the flags of `scope-flags.ts` into a scope. */
+/** Turns a prefix or a name, and the flags of `scope-flags.ts` into a scope. */
 import { readFileSync, statSync } from "node:fs";
 import { bytesOf } from "../../../base/escaped-bytes.ts";
 import { findLayout } from "../../../tools/history/find-layout.ts";
-import type { History } from "../../../tools/history/history.ts";
-import { keyBytes, keysScope, keyText, namespaceScope, prefixScope, type Scope } from "../../../tools/history/scope.ts";
-import { jsonText } from "../../../tools/kubernetes/json.ts";
-import { normalizeEtcdPrefix } from "../../../tools/kubernetes/registry-key.ts";
+import type { Names } from "../../../tools/history/names.ts";
+import { keyBytes, keysScope, keyText, namespaceScope, prefixScope, type Scope, withResources } from "../../../tools/history/scope.ts";
 import { variableOf } from "../../etcdctl/global-flags.ts";
 import type { Invocation } from "../../shared/command.ts";
 import { badArguments } from "../../shared/failure.ts";
+import { readNameFlags, type Source } from "./read-names.ts";
 
 export interface ScopeRequest {
   /** A key that a user who may read the scope may read too, with which to open the cluster's history. */
   readonly firstKey: Uint8Array;
-  /** @param history - shows where Kubernetes' objects are. */
-  resolve(history: History): Promise<Scope>;
+  /** @param source - shows where Kubernetes' objects are, and defines their names. @param revisions - that the command reads. */
+  resolve(source: Source, revisions?: readonly bigint[]): Promise<Scope>;
 }
 
 const keyFileBytesMax = 1 << 20;
@@ -27,24 +26,37 @@ const keyFileBytesMax = 1 << 20;
 export function readScope(invocation: Invocation, { isOptional }: { readonly isOptional: boolean }): ScopeRequest {
   const { args, flags } = invocation;
   const keys = takeSelectedKeys(invocation).map((key) => keyText(bytesOf(key)));
-  const namespace = flags.changed("namespace") ? flags.text("namespace") : undefined;
-  const count = args.length + Number(keys.length > 0) + Number(namespace !== undefined);
-  if (count > 1 || (count === 0 && !isOptional) || [...args, ...keys].includes("")) {
-    throw badArguments("select keys with either one prefix, or --key, or --namespace");
+  const words = [...args.map((prefix) => keyText(bytesOf(prefix))), ...keys];
+  const kinds = flags.list("kind");
+  const isMissing = words.length === 0 && kinds.length === 0 && !flags.changed("namespace");
+  if (args.length + Number(keys.length > 0) > 1 || (isMissing && !isOptional) || words.includes("")) {
+    throw badArguments("select keys with either one prefix or name, or --key, or --namespace, or --kind");
   }
-  if (namespace !== undefined && !/^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/.test(namespace)) {
-    throw badArguments(`${jsonText(namespace)} is not the name of a namespace: use lowercase letters, digits and "-"`);
-  }
-  const etcdPrefix = flags.changed("etcd-prefix")
-    ? normalizeEtcdPrefix(keyText(bytesOf(flags.text("etcd-prefix"))))
-    : undefined;
-  const key = count === 0 ? "" : (keys.at(0) ?? args.map((prefix) => keyText(bytesOf(prefix))).at(0));
+  if (flags.changed("kind") && (kinds.length === 0 || kinds.includes(""))) throw badArguments("--kind needs a resource type");
+  const request = readNameFlags(invocation, words);
+  const { namespace, etcdPrefix } = request;
+
+  const select = async (names: Names): Promise<Scope> => {
+    if (words.length === 0 && namespace !== undefined) return namespaceScope(namespace, await names.layout());
+    if (words.length === 0 && kinds.length > 0) {
+      const layout = await names.layout();
+      return prefixScope(keyBytes(`${layout.etcdPrefix}/`), layout);
+    }
+    const named: (string | undefined)[] = [];
+    for (const word of words) named.push(await names.keyOf(word, namespace));
+    const selected = words.map((word, at) => named[at] ?? word);
+    const layout = await findLayout(await names.newestHistory(), { etcdPrefix, key: selected.at(0) ?? "" });
+    if (keys.length === 0 && named[0] === undefined) return prefixScope(keyBytes(selected.at(0) ?? ""), layout);
+    return keysScope(selected, layout, { isExact: keys.length > 0 });
+  };
   return {
-    firstKey: keyBytes(key === "" ? "\0" : (key ?? `${etcdPrefix ?? "/registry"}/`)),
-    async resolve(history) {
-      const layout = await findLayout(history, { etcdPrefix, key });
-      if (namespace !== undefined) return namespaceScope(namespace, layout);
-      return keys.length > 0 ? keysScope(keys, layout, { isExact: true }) : prefixScope(keyBytes(key ?? ""), layout);
+    firstKey: isMissing ? keyBytes("\0") : namespace === undefined && words.length > 0 ? keyBytes(words[0]) : request.firstKey,
+    async resolve(source, revisions) {
+      const names = request.namesIn(source, revisions);
+      const scope = await select(names);
+      const paths: string[] = [];
+      for (const kind of kinds) paths.push((await names.resource(kind)).path);
+      return paths.length === 0 ? scope : withResources(scope, paths);
     },
   };
 }
