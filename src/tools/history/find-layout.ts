@@ -42,7 +42,9 @@ export async function findLayout(history: History, { etcdPrefix, key }: LayoutHi
   if (etcdPrefix !== undefined || key !== undefined) return soleLayout(etcdPrefix ?? defaultEtcdPrefix);
   const found = (await clustersIn(history, [prefixRange(keyBytes("/"))])) ?? [];
   if (found.length > 1) {
-    throw new SeveralClustersError(`there are several Kubernetes clusters (${found.join(", ")}); select one with --etcd-prefix`);
+    throw new SeveralClustersError(
+      `there are several Kubernetes clusters (${found.join(", ")}); select one with --etcd-prefix`,
+    );
   }
   return found.length === 0 ? soleLayout(defaultEtcdPrefix) : { etcdPrefix: found[0], foreignPrefixes: [] };
 }

@@ -71,7 +71,10 @@ export async function* countKeys(
     const { responses } = await client.call(methods.txn, { success }, { ...options, isRepeatable: true });
     return revisions.map((revision, at) => ({ revision, count: responses[at].responseRange?.count ?? 0n }));
   };
-  let size = Math.min(lookupsPerRequestMax, Math.ceil(keyBytesPerRequestMax / (lookup.key.length + lookup.rangeEnd.length)));
+  let size = Math.min(
+    lookupsPerRequestMax,
+    Math.ceil(keyBytesPerRequestMax / (lookup.key.length + lookup.rangeEnd.length)),
+  );
   for (let next = last, width = 1; next >= first;) {
     const batches: bigint[][] = [];
     let revision = next;

@@ -5,7 +5,6 @@ import { mute } from "../../../platform/quiet-logger.ts";
 import { type ChangeOptions, ChangeSet } from "../../../tools/changes/change-set.ts";
 import { resolveWindow } from "../../../tools/changes/window.ts";
 import { ClusterHistory } from "../../../tools/history/cluster-history.ts";
-import { prefixRange } from "../../../tools/history/history.ts";
 import type { Scope } from "../../../tools/history/scope.ts";
 import { openContext } from "../../etcdctl/connect.ts";
 import type { Invocation } from "../../shared/command.ts";
@@ -45,14 +44,11 @@ async function readHistory(invocation: Invocation, request: ScopeRequest, option
     ClusterHistory.open(await connect(), request.firstKey, timeoutMs),
   );
   // `withPast` reports why the cluster cannot be read.
-  const liveScope = await opening.then(
-    (cluster) => request.resolve(cluster),
-    () => undefined,
-  );
-  const range = liveScope?.range ?? prefixRange(request.firstKey);
+  opening.catch(() => undefined);
+  const { range } = request;
   return withPast(invocation, { range, openCluster: () => opening, cluster: "optional" }, async (past) => {
     const window = await resolveWindow(past, bounds);
-    const scope = liveScope ?? (await request.resolve(await past.at(window.until)));
+    const scope = await request.resolve(past, [window.until, window.since]);
     const changes = await ChangeSet.read(past, window, optionsFor(scope));
     return { changes, window, hasBackup, doubts: [...window.uncovered.map(({ message }) => message), ...past.doubts] };
   });
@@ -73,6 +69,10 @@ async function compareSnapshots(
     files.adopt(await openSnapshotFile(path, terminal, flags.text("identity-file")), (file) => file.close()).history;
   const [earlier, later] = [await open(paths[0]), await open(paths[1])];
   const createFile = temporaryFilesIn(new NodeDisk(mute), [tmpdir()]);
-  const changes = await ChangeSet.compare([earlier, later], createFile, optionsFor(await request.resolve(later)));
+  const changes = await ChangeSet.compare(
+    [earlier, later],
+    createFile,
+    optionsFor(await request.resolve([later, earlier])),
+  );
   return { changes, window: { since: earlier.newest, until: later.newest }, hasBackup: false, doubts: [] };
 }

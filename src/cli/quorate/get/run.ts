@@ -9,6 +9,7 @@ import { openContext } from "../../etcdctl/connect.ts";
 import { bytesOf } from "../../../base/escaped-bytes.ts";
 import type { Invocation } from "../../shared/command.ts";
 import { badArguments } from "../../shared/failure.ts";
+import { readKey } from "../history/read-names.ts";
 import { printManifest } from "./manifests.ts";
 import { openSnapshotFile } from "./snapshot-file.ts";
 import { keyFields, shownKey, wantsJson } from "./value-flags.ts";
@@ -21,18 +22,21 @@ export async function runGet(invocation: Invocation): Promise<void> {
   if (args.length !== 1 || (args[0] === "" && !isPrefix)) throw badArguments("get takes one key");
   if (flags.bool("keys-only") && flags.text("write-out") === "manifest")
     throw badArguments("--keys-only prints no manifest");
-  const key = bytesOf(args[0]);
-  const range = isPrefix ? prefixRange(key) : { key, rangeEnd: emptyBytes };
+  if (isPrefix && flags.changed("namespace")) throw badArguments("--prefix takes a key, so it excludes --namespace");
+  const request = readKey(invocation, args[0]);
+  const prefix = isPrefix ? prefixRange(bytesOf(args[0])) : undefined;
+  const printFrom = async (history: History): Promise<void> =>
+    print(history, prefix ?? { key: await request.resolve(history), rangeEnd: emptyBytes }, invocation);
   if (flags.changed("snapshot")) {
     const file = await openSnapshotFile(flags.text("snapshot"), terminal, flags.text("identity-file"));
-    return print(file.history, range, invocation).finally(() => file.close());
+    return printFrom(file.history).finally(() => file.close());
   }
   if (flags.changed("identity-file")) throw badArguments("--identity-file needs --snapshot");
   const { connect, timeoutMs } = await openContext(invocation, { isQuiet: true });
-  await print(await ClusterHistory.open(await connect(), range.key, timeoutMs), range, invocation);
+  await printFrom(await ClusterHistory.open(await connect(), prefix?.key ?? request.firstKey, timeoutMs));
 }
 
-async function print(history: History, range: KeyRange, { args, flags, terminal }: Invocation): Promise<void> {
+async function print(history: History, range: KeyRange, { flags, terminal }: Invocation): Promise<void> {
   const isJson = wantsJson(flags);
   const revision = flags.integer("rev") || history.newest;
   if (revision < history.oldest || revision > history.newest) {
@@ -63,7 +67,7 @@ async function print(history: History, range: KeyRange, { args, flags, terminal 
   if (failures.length > 0) throw new Error(failures.join("\n"));
   if (count === 0 && !flags.bool("prefix")) {
     const advice = '--prefix shows the keys below it, and "quorate history" its earlier versions';
-    throw new Error(`${shownKey(bytesOf(args[0]))} does not exist at revision ${revision}; ${advice}`);
+    throw new Error(`${shownKey(range.key)} does not exist at revision ${revision}; ${advice}`);
   }
 }
 

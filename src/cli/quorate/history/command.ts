@@ -2,10 +2,11 @@
 import type { Command } from "../../shared/command.ts";
 import { valueFlags } from "../get/value-flags.ts";
 import { archiveFlags } from "./archive-flags.ts";
+import { nameFlags } from "./scope-flags.ts";
 
 export const historyCommand: Command = {
   name: "history",
-  synopsis: "<key>",
+  synopsis: "<key> | <type>/<name>",
   summary: "Lists the versions of a key, newest first, with the changes between them",
   description:
     "Lists the versions of a key that the cluster has not compacted, each with its difference from the previous one. " +
@@ -19,6 +20,7 @@ export const historyCommand: Command = {
   flags: [
     { name: "limit", type: "unsigned", initial: 20n, usage: "maximum number of versions, 1 to 1000" },
     { name: "before", type: "unsigned", initial: 0n, usage: "list only versions with a lower revision" },
+    ...nameFlags,
     ...valueFlags,
     ...archiveFlags,
   ],

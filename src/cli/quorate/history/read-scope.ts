@@ -2,8 +2,18 @@
 import { readFileSync, statSync } from "node:fs";
 import { bytesOf } from "../../../base/escaped-bytes.ts";
 import { findLayout } from "../../../tools/history/find-layout.ts";
+import { type KeyRange, prefixRange } from "../../../tools/history/history.ts";
 import type { Names } from "../../../tools/history/names.ts";
-import { keyBytes, keysScope, keyText, namespaceScope, prefixScope, type Scope, withResources } from "../../../tools/history/scope.ts";
+import {
+  keyBytes,
+  keysScope,
+  keyText,
+  namespaceScope,
+  prefixScope,
+  type Scope,
+  withResources,
+} from "../../../tools/history/scope.ts";
+import { soleLayout } from "../../../tools/kubernetes/layout.ts";
 import { variableOf } from "../../etcdctl/global-flags.ts";
 import type { Invocation } from "../../shared/command.ts";
 import { badArguments } from "../../shared/failure.ts";
@@ -12,6 +22,8 @@ import { readNameFlags, type Source } from "./read-names.ts";
 export interface ScopeRequest {
   /** A key that a user who may read the scope may read too, with which to open the cluster's history. */
   readonly firstKey: Uint8Array;
+  /** The range of the scope, as far as the command line shows it. A user who may read only the scope may read this. */
+  readonly range: KeyRange;
   /** @param source - shows where Kubernetes' objects are, and defines their names. @param revisions - that the command reads. */
   resolve(source: Source, revisions?: readonly bigint[]): Promise<Scope>;
 }
@@ -32,7 +44,8 @@ export function readScope(invocation: Invocation, { isOptional }: { readonly isO
   if (args.length + Number(keys.length > 0) > 1 || (isMissing && !isOptional) || words.includes("")) {
     throw badArguments("select keys with either one prefix or name, or --key, or --namespace, or --kind");
   }
-  if (flags.changed("kind") && (kinds.length === 0 || kinds.includes(""))) throw badArguments("--kind needs a resource type");
+  if (flags.changed("kind") && (kinds.length === 0 || kinds.includes("")))
+    throw badArguments("--kind needs a resource type");
   const request = readNameFlags(invocation, words);
   const { namespace, etcdPrefix } = request;
 
@@ -49,8 +62,14 @@ export function readScope(invocation: Invocation, { isOptional }: { readonly isO
     if (keys.length === 0 && named[0] === undefined) return prefixScope(keyBytes(selected.at(0) ?? ""), layout);
     return keysScope(selected, layout, { isExact: keys.length > 0 });
   };
+  const givenRange = (): KeyRange => {
+    if (!isMissing && (namespace !== undefined || words.length === 0)) return prefixRange(request.firstKey);
+    if (keys.length === 0) return prefixRange(keyBytes(words.at(0) ?? ""));
+    return keysScope(keys, soleLayout(""), { isExact: true }).range;
+  };
   return {
-    firstKey: isMissing ? keyBytes("\0") : namespace === undefined && words.length > 0 ? keyBytes(words[0]) : request.firstKey,
+    firstKey: givenRange().key,
+    range: givenRange(),
     async resolve(source, revisions) {
       const names = request.namesIn(source, revisions);
       const scope = await select(names);

@@ -12,13 +12,13 @@ import { diffValues, formatDiff } from "../../../tools/kubernetes/diff.ts";
 import { jsonText } from "../../../tools/kubernetes/json.ts";
 import { type ViewOptions, viewValue } from "../../../tools/kubernetes/view.ts";
 import { openContext } from "../../etcdctl/connect.ts";
-import { bytesOf } from "../../../base/escaped-bytes.ts";
 import type { Invocation } from "../../shared/command.ts";
 import { badArguments } from "../../shared/failure.ts";
 import { keyFields, shownKey, wantsJson } from "../get/value-flags.ts";
 import { valueFields } from "../get/value-json.ts";
 import { viewOptions } from "../get/view-options.ts";
 import { withArchive } from "./archive.ts";
+import { readKey } from "./read-names.ts";
 
 /** All listed versions are held in memory. */
 const limitMax = 1000;
@@ -28,12 +28,13 @@ export async function runHistory(invocation: Invocation): Promise<void> {
   if (args.length !== 1 || args[0] === "") throw badArguments("history takes one key");
   const limit = Number(flags.integer("limit"));
   if (limit < 1 || limit > limitMax) throw badArguments(`--limit must be from 1 to ${limitMax}`);
-  const key = bytesOf(args[0]);
+  const request = readKey(invocation, args[0]);
   const { connect, timeoutMs } = await openContext(invocation, { isQuiet: true });
   const isJson = wantsJson(flags);
   // One more version, as the base of the last diff.
   const options = { limit: limit + 1, timeoutMs, before: flags.integer("before") || undefined };
   const client = await connect();
+  const key = await request.resolve(await ClusterHistory.open(client, request.firstKey, timeoutMs));
   const recent = await readKeyHistory(client, key, options);
   const openCluster = (): Promise<ClusterHistory> => ClusterHistory.open(client, key, timeoutMs);
   const history = await withArchive(invocation, openCluster, { key, rangeEnd: emptyBytes }, async (archive) =>
