@@ -196,7 +196,15 @@ const allowed: Record<string, string[]> = {
   "offline/inspect": ["base", "platform", "wire", ...formats, "mvcc"],
   "offline/unpack": ["base", "platform", "storage/bbolt"],
   "tools/kubernetes": ["base", "wire"],
-  "tools/history": [...member, "client", "offline/inspect", "backup", "offline/restore", "tools/kubernetes"],
+  "tools/history": [
+    ...member,
+    "server/apply",
+    "client",
+    "offline/inspect",
+    "backup",
+    "offline/restore",
+    "tools/kubernetes",
+  ],
   "tools/undelete": ["offline/inspect", "base", "platform", "wire", "client", "tools/kubernetes", "tools/history"],
   "tools/changes": [
     "offline/inspect",

@@ -224,7 +224,9 @@ function isBeforeDrop(other: StoredBackup, { revision, timeMs, record }: StoredB
   if (record.sequence !== undefined)
     return Array.isArray(record.retained) && record.retained.some((name: string) => isNamed(other, name));
   // The writer could not read the earlier records. Backups of different members may have been concurrent.
-  return record.unconfirmed !== true && other.timeMs < timeMs && other.record?.endpoint === record.endpoint;
+  // A time may come from a name, which has whole seconds.
+  const isEarlier = Math.floor(other.timeMs / 1_000) < Math.floor(timeMs / 1_000);
+  return record.unconfirmed !== true && isEarlier && other.record?.endpoint === record.endpoint;
 }
 
 function replayDifference({ timeline, base, end }: ReplayEvidence): Judgement | undefined {

@@ -15,7 +15,7 @@ import type { Tx } from "../../storage/bbolt/tx.ts";
 import { decodeKeyValue } from "../../wire/hot/key-value.ts";
 import { bucketNames, compactRevision, newestRevision } from "./database.ts";
 import { KeySorter } from "./key-sorter.ts";
-import { type KeyTotal, keyTotalFormat } from "./key-totals.ts";
+import { type KeyTotal, keyTotalFormat, usageOf } from "./key-totals.ts";
 import type { TemporaryFiles } from "./temporary-files.ts";
 
 export interface FileUsage extends UsageReport, TopKeys {
@@ -44,9 +44,7 @@ export function* fileUsage(db: BoltDb, options: FileUsageOptions): Steps<FileUsa
   const tx = db.begin(false);
   const totals = new KeySorter(keyTotalFormat, { createFile: options.createFile });
   try {
-    const keyBucket = tx.bucket(buckets.key.bytes);
-    if (keyBucket === undefined) throw new Error('it is a bbolt database without etcd\'s bucket "key"');
-    const rows = yield* scanRows(tx, keyBucket, totals, options);
+    const rows = yield* scanRows(tx, keyBucketOf(tx), totals, options);
     let usedBytes =
       rows.pageBytes + (2 + (db.meta.freelist === undefined ? 0 : db.storedFreelistPages())) * tx.pageSize;
     usedBytes += yield* scanPages(tx, tx.root);
@@ -69,17 +67,24 @@ export function* fileUsage(db: BoltDb, options: FileUsageOptions): Steps<FileUsa
   }
 }
 
+export function keyBucketOf(tx: Tx): Bucket {
+  const bucket = tx.bucket(buckets.key.bytes);
+  if (bucket === undefined) throw new Error('it is a bbolt database without etcd\'s bucket "key"');
+  return bucket;
+}
+
 interface ScannedRows {
   readonly pageBytes: number;
   readonly rowBytes: number;
   readonly separator: PrefixSeparator;
 }
 
-function* scanRows(
+/** Adds each row to `totals`. */
+export function* scanRows(
   tx: Tx,
   bucket: Bucket,
   totals: KeySorter<KeyTotal>,
-  { onProgress }: FileUsageOptions,
+  { onProgress }: Pick<FileUsageOptions, "onProgress">,
 ): Steps<ScannedRows> {
   const sample = new EvenSample();
   let rowBytes = 0;
@@ -142,14 +147,14 @@ function* sumKeys(
   const [largest, mostRevised] = [new TopList<KeyUsage>(limit), new TopList<KeyUsage>(limit)];
   const total = { keys: 0, liveBytes: 0, historyRows: 0, historyBytes: 0 };
   const meter = new WorkMeter();
-  for (const { key: text, liveBytes, rows, bytes } of yield* totals.sorted()) {
-    const key = Buffer.from(text, "latin1");
-    const keys = liveBytes === 0 ? 0 : 1;
-    const usage = { keys, liveBytes, historyRows: rows - keys, historyBytes: bytes - liveBytes };
+  for (const each of yield* totals.sorted()) {
+    const key = Buffer.from(each.key, "latin1");
+    const usage = usageOf(each);
+    const { keys, liveBytes } = usage;
     sums.addKey(key, usage);
     const keyUsage = { key, ...usage };
     largest.offer(keyUsage, liveBytes);
-    mostRevised.offer(keyUsage, rows - 1);
+    mostRevised.offer(keyUsage, each.rows - 1);
     total.keys += keys;
     total.liveBytes += liveBytes;
     total.historyRows += usage.historyRows;

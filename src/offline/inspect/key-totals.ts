@@ -1,4 +1,5 @@
 /** The sums over the rows of one key, as a record of a `KeySorter`. */
+import type { Usage } from "../../mvcc/usage/usage.ts";
 import type { Keyed, RecordFormat } from "./key-sorter.ts";
 
 export interface KeyTotal extends Keyed {
@@ -6,6 +7,11 @@ export interface KeyTotal extends Keyed {
   readonly liveBytes: number;
   readonly rows: number;
   readonly bytes: number;
+}
+
+export function usageOf({ liveBytes, rows, bytes }: KeyTotal): Usage {
+  const keys = liveBytes === 0 ? 0 : 1;
+  return { keys, liveBytes, historyRows: rows - keys, historyBytes: bytes - liveBytes };
 }
 
 export const keyTotalFormat: RecordFormat<KeyTotal> = {

@@ -9,6 +9,9 @@ export class BrokenChainError extends Refusal {
   override readonly name = "BrokenChainError";
   /** The segment that is listed, but corrupt. */
   readonly corrupt: Segment | undefined;
+  readonly timeline: string;
+  /** The last restorable point before the loss. */
+  readonly last: Point;
 
   constructor(
     problem: string,
@@ -23,7 +26,15 @@ export class BrokenChainError extends Refusal {
       options,
     );
     this.corrupt = options?.corrupt;
+    this.timeline = timeline;
+    this.last = last;
   }
+}
+
+/** The broken chain that `error` is, or that caused it. */
+export function brokenChainIn(error: unknown): BrokenChainError | undefined {
+  if (error instanceof BrokenChainError) return error;
+  return error instanceof Error ? brokenChainIn(error.cause) : undefined;
 }
 
 export function missingEntries(store: ObjectStore, timeline: string, first: number, last: number): string {

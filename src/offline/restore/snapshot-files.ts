@@ -51,8 +51,8 @@ export interface SearchOptions {
   readonly clusterIds: readonly string[];
 }
 
-/** Hidden files, and downloads in progress. */
-const incompleteName = /^\.|\.(part|partial|tmp)$/;
+/** Hidden files, downloads in progress, and records. */
+const skippedName = /^\.|\.(part|partial|tmp|json)$/;
 
 /** Unpacks each compressed file once. @throws {Error} if `only` is no readable snapshot. */
 export async function findSnapshotFiles(repository: Repository, options: SearchOptions): Promise<SnapshotFiles> {
@@ -61,7 +61,7 @@ export async function findSnapshotFiles(repository: Repository, options: SearchO
   const found = [];
   const unreadable = [];
   for await (const { key, size } of store.list("", { namePrefix: only ?? "" })) {
-    const isSkipped = size === 0 || incompleteName.test(key) || parseBackupName(key) !== undefined;
+    const isSkipped = size === 0 || skippedName.test(key) || parseBackupName(key) !== undefined;
     if (only === undefined ? isSkipped : key !== only) continue;
     const modifiedMs = isLocal ? ((await disk.statAsync(join(store.url, key)))?.modifiedMs ?? 0) : 0;
     try {

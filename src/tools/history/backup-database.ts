@@ -1,9 +1,11 @@
 /** Rebuilds a backup into a database file that keeps all its revisions. One such file exists at a time. */
 import { refusalOf } from "../../backup/judgement/refusal.ts";
+import type { Base } from "../../backup/repository/keys.ts";
+import { describePoint } from "../../backup/repository/repository.ts";
 import type { SortSpace } from "../../offline/inspect/key-sorter.ts";
 import { withUnlinkedPath } from "../../offline/inspect/temporary-files.ts";
 import { materialize, type MaterializeOptions } from "../../offline/restore/materialize.ts";
-import { openBase } from "../../offline/restore/open-base.ts";
+import { fetchSnapshot, openBase } from "../../offline/restore/open-base.ts";
 import { type Backups, planRestore, type RestorePlan } from "../../offline/restore/restore-plan.ts";
 import { isSelected } from "../../offline/restore/select-base.ts";
 import { unrecorded } from "../../offline/restore/select-file.ts";
@@ -22,6 +24,8 @@ export interface BackupDatabaseOptions extends Pick<MaterializeOptions, "onProgr
   /** Progress and warnings. */
   readonly report: (message: string) => void;
 }
+
+const reading = (revision: number | undefined): string => `Reading the backup up to revision ${revision}`;
 
 /** A transaction that a method returns is valid until the next call. */
 export class BackupDatabase {
@@ -63,7 +67,7 @@ export class BackupDatabase {
       report(`Warning: ${judgement.reason}`);
     }
     // A plan for the revision might select another backup that has the same number.
-    return this.#load(source, revision, async () => {
+    return this.#load(source, reading(revision), async () => {
       const options = { timeline: undefined, path, keepHistory: true };
       const { replay, recordProblem } = await openBase(platform, repository, snapshot, options);
       try {
@@ -75,10 +79,26 @@ export class BackupDatabase {
     });
   }
 
+  /** The database as the member had it, with its compactions. */
+  async openCompacted(plan: RestorePlan): Promise<BoltDb> {
+    const { platform, repository, path, report, onProgress } = this.#options;
+    const options = { path, onWarning: report, onProgress };
+    await this.#load(undefined, reading(plan.revision), () => materialize(platform, repository, plan, options));
+    return this.#loaded!.db;
+  }
+
+  /** Unchecked, and without the changes after it. */
+  openBase(base: Base): Promise<Tx> {
+    const { platform, repository, path } = this.#options;
+    const options = { path, timeline: undefined };
+    const activity = `Searching the backup of ${describePoint(base)}`;
+    return this.#load(undefined, activity, () => fetchSnapshot(platform.disk, repository, base, options));
+  }
+
   openPlan(plan: RestorePlan, source?: string): Promise<Tx> {
     const { platform, repository, path, report, onProgress } = this.#options;
     const options = { path, keepHistory: true, onWarning: report, onProgress };
-    return this.#load(source, plan.revision, () => materialize(platform, repository, plan, options));
+    return this.#load(source, reading(plan.revision), () => materialize(platform, repository, plan, options));
   }
 
   close(): void {
@@ -88,10 +108,10 @@ export class BackupDatabase {
     this.#options.platform.disk.remove(this.#options.path);
   }
 
-  async #load(source: string | undefined, revision: number | undefined, build: () => Promise<unknown>): Promise<Tx> {
+  async #load(source: string | undefined, activity: string, build: () => Promise<unknown>): Promise<Tx> {
     const { platform, path, report } = this.#options;
     this.close();
-    report(`Reading the backup up to revision ${revision}`);
+    report(activity);
     try {
       await build();
     } catch (error) {
@@ -99,7 +119,7 @@ export class BackupDatabase {
       if (!isVolumeFull(error) || sorters.length === 0) throw error;
       report("The temporary directory is full, so the sorted keys move to memory");
       for (const sorter of sorters) sorter.moveToMemory();
-      return this.#load(source, revision, build);
+      return this.#load(source, activity, build);
     }
     const db = BoltDb.open(platform.disk, path, { readOnly: true });
     this.#loaded = { db, tx: db.begin(false), source };

@@ -8,6 +8,11 @@ export interface KeyRange {
   readonly rangeEnd: Uint8Array;
 }
 
+export interface KeySelection {
+  readonly range: KeyRange;
+  readonly filter?: ((key: Uint8Array) => boolean) | undefined;
+}
+
 export interface Change {
   readonly key: Uint8Array;
   readonly revision: bigint;
@@ -18,7 +23,7 @@ export interface Change {
 export interface ReadOptions {
   /** Selects keys; the values of other keys are not transferred. */
   readonly filter?: ((key: Uint8Array) => boolean) | undefined;
-  /** Values may be left empty. */
+  /** Values may be left empty, and on etcd 3.7 leases too. */
   readonly keysOnly?: boolean;
   /** The caller stops after this many keys, so no more need to be fetched. */
   readonly keysWanted?: number;
@@ -34,22 +39,40 @@ export interface History {
   replay(range: KeyRange, after: bigint, until: bigint, visit: (change: Change) => void): Promise<void>;
 }
 
+/** No backup has the keys since revision `oldest`. */
+export interface Absence {
+  readonly oldest: bigint;
+  /** The revisions that no backup has, newest first. */
+  readonly gaps: readonly { readonly from: bigint; readonly to: bigint }[];
+}
+
 /** History that the cluster has compacted. */
 export interface Archive {
   /** Why the histories that were returned so far may be incomplete, or not those of the cluster. */
   readonly doubts?: readonly string[];
-  /** Names the backups of other clusters that were not searched, and how to select them. */
+  /** Names the backups that were not searched, and how to select them. */
   readonly ignored?: string | undefined;
   /**
    * The history that ends at `revision` or, if the archive has a gap there, at the closest revision before it. It is readable
    * until the next call.
    */
   historyUpTo(revision: bigint): Promise<History | undefined>;
+  /** Searches the revisions before `before` without a replay. Undefined if they may have the keys. Invalidates the last history. */
+  findAbsence?(selection: KeySelection, before: bigint): Promise<Absence | undefined>;
 }
 
-/** A history that begins before `oldest` and ends as close to it as possible. */
-export async function historyBefore(archive: Archive, oldest: bigint): Promise<History | undefined> {
-  if (oldest <= 1n) return undefined;
+/**
+ * A history that begins before `oldest` and ends as close to it as possible.
+ *
+ * @param missing - the keys that the caller has not found so far. Without a trace of them, the result is undefined.
+ */
+export async function historyBefore(
+  archive: Archive,
+  oldest: bigint,
+  missing?: KeySelection,
+): Promise<History | undefined> {
+  if (oldest <= 1n || (missing !== undefined && (await archive.findAbsence?.(missing, oldest)) !== undefined))
+    return undefined;
   const history = await archive.historyUpTo(oldest);
   return history === undefined || history.oldest < oldest ? history : archive.historyUpTo(oldest - 1n);
 }

@@ -133,9 +133,18 @@ export async function extendKeyHistory(
   let oldest = recent.compactRevision;
   while (!recent.more && versions.length <= limit) {
     const isUnread = before !== undefined && before <= oldest;
-    const history = await historyBefore(archive, isUnread ? before : oldest);
-    if (history === undefined) break;
     const last = versions.at(-1);
+    const existed = last !== undefined && (last.kv?.createRevision ?? 0n) <= oldest;
+    const start = isUnread ? before : oldest;
+    const absence =
+      existed || start <= 1n ? undefined : await archive.findAbsence?.({ range: { key, rangeEnd: emptyBytes } }, start);
+    if (absence !== undefined) {
+      gaps.push(...absence.gaps.map((gap) => ({ ...gap, deleted: false })));
+      oldest = absence.oldest;
+      break;
+    }
+    const history = await historyBefore(archive, start);
+    if (history === undefined) break;
     const known = last?.revision ?? before;
     const older = await replayVersions(history, key, history.newest, limit + 2 - versions.length);
     const gap = isUnread

@@ -3,21 +3,28 @@
  * history with the same revisions. So a backup is used only as far as no later backup supersedes it, and only if it leads to the
  * cluster's keys, or to those of the newer backup that was read before it.
  */
+import type { Base } from "../../backup/repository/keys.ts";
 import { formatTime } from "../../backup/repository/repository.ts";
 import type { TimelineSummary } from "../../backup/repository/timeline-summary.ts";
+import { InvariantError } from "../../base/assert.ts";
+import { messageOf } from "../../base/errors.ts";
 import { isClientError } from "../../client/client-error.ts";
 import type { SortSpace } from "../../offline/inspect/key-sorter.ts";
 import { unlinkedFiles } from "../../offline/inspect/temporary-files.ts";
+import { brokenChainIn } from "../../offline/restore/broken-chain.ts";
 import { planRestore, type RestorePlan, type RestoreTarget } from "../../offline/restore/restore-plan.ts";
 import { noReadableSnapshot } from "../../offline/restore/select-file.ts";
 import { sleep } from "../../platform/sleep.ts";
+import type { BoltDb } from "../../storage/bbolt/db.ts";
+import type { Tx } from "../../storage/bbolt/tx.ts";
 import { reasons } from "../../wire/errors.ts";
 import { BackupDatabase, type BackupDatabaseOptions } from "./backup-database.ts";
 import { type Checkpoint, leadsTo, readCheckpoint } from "./checkpoint.ts";
 import { findUncovered } from "./covered-time.ts";
 import { FileHistory } from "./file-history.ts";
-import { type Archive, type History, type KeyRange, prefixRange } from "./history.ts";
-import { findForks, type Fork, listSpans, type Span, type Spans } from "./spans.ts";
+import { type Absence, type Archive, type History, type KeyRange, type KeySelection, prefixRange } from "./history.ts";
+import { coverageOf, findForks, type Fork, listSpans, type Span, type Spans, splitAt } from "./spans.ts";
+import { findTrace } from "./trace-search.ts";
 import { WriteTimes } from "./write-times.ts";
 
 type Cluster = History & { readonly clusterId: bigint };
@@ -29,6 +36,8 @@ export interface RepositoryArchiveOptions extends BackupDatabaseOptions {
   readonly openWitness?: (() => Promise<Cluster | undefined>) | undefined;
   /** The keys that are compared with the cluster if the user may not read all keys. */
   readonly range: KeyRange;
+  /** Lifts the limit of a search for keys that the newest backup lacks. */
+  readonly searchesAll?: boolean | undefined;
 }
 
 /** Revisions of the cluster's history, and the database that holds them. */
@@ -52,6 +61,9 @@ interface TimePlan {
 const uploadWaitMs = 1_000;
 const uploadWaitsMax = 3;
 
+/** A few seconds of scanning. */
+const searchedBytesMax = 256 << 20;
+
 const allKeys = prefixRange(new Uint8Array());
 
 export class RepositoryArchive implements Archive {
@@ -65,6 +77,8 @@ export class RepositoryArchive implements Archive {
   readonly #times = new Map<TimelineSummary, WriteTimes>();
   /** Hex. Without a cluster or a flag, the first plan decides. */
   #clusterId: string | undefined;
+  /** Where {@link findAbsence} has last found the keys. */
+  #traceRevision = Infinity;
   #spans: Spans | undefined;
   #forks: ReadonlyMap<Span, Fork> = new Map();
   /** The last usable revision of each span that was examined; 0 if there is none. */
@@ -123,6 +137,26 @@ export class RepositoryArchive implements Archive {
    * @param mayBeEmpty - it may also end at `since`.
    */
   async historyFrom(since: bigint, until: bigint, mayBeEmpty: boolean): Promise<History | undefined> {
+    try {
+      return await this.#firstHistory(since, until, mayBeEmpty);
+    } catch (error) {
+      // A listing does not show a corrupt segment, and a long one is only sampled.
+      const spans = await this.#listed();
+      const broken = brokenChainIn(error);
+      const own = broken && splitAt(spans.own, broken.timeline, broken.last);
+      if (own === undefined) throw error;
+      this.#warn(messageOf(broken?.cause ?? broken));
+      this.#spans = { ...spans, own };
+      if (this.#options.repository.timeline === undefined)
+        this.#forks = findForks(
+          own.filter((span) => !this.#contradicted.has(span)),
+          spans.summaries,
+        );
+      return this.historyFrom(since, until, mayBeEmpty);
+    }
+  }
+
+  async #firstHistory(since: bigint, until: bigint, mayBeEmpty: boolean): Promise<History | undefined> {
     const { own } = await this.#listed();
     const first = mayBeEmpty ? since : since + 1n;
     const ends = own.flatMap((span) => {
@@ -161,9 +195,51 @@ export class RepositoryArchive implements Archive {
     throw new Error(`${formatTime(timeMs)} lies in ${name}, which a restore has abandoned${advice}`);
   }
 
+  /** Plans a state for {@link rebuild}. It is not compared with the cluster. @throws {UncoveredTimeError} */
+  async planState(target: RestoreTarget): Promise<RestorePlan> {
+    if (target.kind === "time") return (await this.#planTime(target.timeMs)).plan;
+    const plan = await this.#plan(target);
+    for (const warning of plan.warnings) this.#warn(warning);
+    return plan;
+  }
+
+  /** The database as the member had it. It is readable until the archive is used again. */
+  rebuild(plan: RestorePlan): Promise<BoltDb> {
+    return this.#database.openCompacted(plan);
+  }
+
+  async findAbsence(selection: KeySelection, before: bigint): Promise<Absence | undefined> {
+    // The newest backup most likely has the keys, and then a scan would only delay its replay.
+    if (this.#pieces.length === 0 || this.#traceRevision < before) return undefined;
+    const { repository, searchesAll } = this.#options;
+    const spans = (await this.#listed()).own.filter((span) => this.#limitOf(span) > 0);
+    const openBase = (base: Base): Promise<Tx> => this.#database.openBase(base);
+    const search = { repository, spans, openBase, bytesMax: searchesAll === true ? Infinity : searchedBytesMax };
+    const { outcome, revision } = await findTrace(search, selection, Number(before)).catch((error: unknown) => {
+      if (error instanceof InvariantError) throw error;
+      // A replay avoids the object, or reports it.
+      return { outcome: "found", revision: 0 };
+    });
+    if (outcome === "found") {
+      this.#traceRevision = revision;
+      return undefined;
+    }
+    const absence = coverageOf(spans, outcome === "stopped" ? revision : 1, Number(before));
+    const notes = [
+      ...(absence.oldest < before ? [`the backups back to revision ${absence.oldest} have no such key`] : []),
+      ...absence.gaps.slice(0, 5).map(({ from, to }) => `they lack revisions ${from} to ${to}`),
+    ];
+    if (outcome === "stopped") {
+      notes.push(`the backups before revision ${revision} were not searched; to search them, pass --search-all`);
+      this.#warn(notes[notes.length - 1]);
+    }
+    if (notes.length > 0) this.ignored = [...notes, this.ignored ?? []].flat().join("; ");
+    return absence;
+  }
+
   /** The last revision of the backup. */
   async newest(): Promise<bigint> {
-    const plan = await this.#plan({ kind: "latest" });
+    const plan = await this.planState({ kind: "latest" });
     return BigInt(plan.revision ?? plan.end.revision);
   }
 
@@ -189,8 +265,9 @@ export class RepositoryArchive implements Archive {
     return plan;
   }
 
-  async #planTime(timeMs: number): Promise<TimePlan> {
+  async #planTime(wantedMs: number): Promise<TimePlan> {
     const { platform, cluster, openWitness } = this.#options;
+    const timeMs = wantedMs === Infinity ? platform.clock.now() : wantedMs;
     for (let attempt = 1; ; attempt++) {
       const plan = await this.#plan({ kind: "time", timeMs });
       if (plan.revision === undefined) throw new Error("the repository is encrypted; pass --identity-file");

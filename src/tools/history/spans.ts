@@ -1,12 +1,14 @@
 /** The revisions that a repository holds, and what the order of its backups reveals about restores. */
 import { inHistoryOrder } from "../../backup/backup-order.ts";
 import { relate } from "../../backup/repository/lineage.ts";
+import type { Point } from "../../backup/repository/repository.ts";
 import { getMetadata } from "../../backup/repository/snapshots.ts";
 import { summarizeTimelines, type TimelineSummary } from "../../backup/repository/timeline-summary.ts";
 import type { Timeline } from "../../backup/repository/timeline.ts";
 import { sampleWindows } from "../../backup/repository/windows.ts";
 import type { Backups } from "../../offline/restore/restore-plan.ts";
 import { listSavedSnapshots, type SavedSnapshot } from "../../offline/restore/select-snapshot.ts";
+import type { Absence } from "./history.ts";
 
 /** A restorable window of a timeline, or a saved snapshot. Its databases also hold the uncompacted revisions before `from`. */
 export type Span = {
@@ -49,7 +51,7 @@ export async function listSpans(
     oldest: facts?.compactRevision ?? revision,
     from: revision,
     to: revision,
-    snapshot: byKey.get(name)!,
+    snapshot: { ...byKey.get(name)!, ...(facts && { timeMs: Date.parse(facts.createdAt) }) },
   }));
   const { summaries } = await summarizeTimelines(store, timeline);
   for (const summary of summaries.filter((each) => isOwn(each.timeline))) {
@@ -59,6 +61,29 @@ export async function listSpans(
   }
   const isEmpty = found.length + snapshots.length === 0 && summaries.every(({ bases }) => bases.length === 0);
   return { own: [...unrecorded, ...own], summaries, isEmpty };
+}
+
+/** Replaces the window in which the entries after `last` are lost with its two parts. Undefined if no window continues there. */
+export function splitAt(spans: readonly Span[], timeline: string, last: Point): Span[] | undefined {
+  const span = spans.find(
+    ({ summary, from, to }) => summary?.timeline.id === timeline && from <= last.revision && last.revision < to,
+  );
+  if (span === undefined) return undefined;
+  const next = span.summary?.bases.find(({ revision }) => revision > last.revision && revision <= span.to)?.revision;
+  const rest = next === undefined ? [] : [{ ...span, oldest: next, from: next }];
+  return spans.toSpliced(spans.indexOf(span), 1, { ...span, to: last.revision }, ...rest);
+}
+
+/** How far back from `before` the spans reach, but not beyond `first`, and what they lack on the way. */
+export function coverageOf(spans: readonly Span[], first: number, before: number): Absence {
+  const gaps = [];
+  let oldest = before;
+  for (const span of spans.toSorted((a, b) => b.to - a.to)) {
+    if (span.to < first || span.oldest >= oldest) continue;
+    if (span.to + 1 < oldest) gaps.push({ from: BigInt(span.to + 1), to: BigInt(oldest) });
+    oldest = Math.max(first, span.oldest);
+  }
+  return { oldest: BigInt(oldest), gaps };
 }
 
 /** A later backup shows that a restore has abandoned the end of a span. */

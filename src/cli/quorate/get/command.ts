@@ -1,16 +1,16 @@
 /** `quorate get`. The decoder is loaded only when the command runs. */
 import type { Command } from "../../shared/command.ts";
 import { nameFlags } from "../history/scope-flags.ts";
-import { snapshotFlags } from "../snapshot-flags.ts";
+import { sourceFlags } from "../snapshot-flags.ts";
 import { valueFlags } from "./value-flags.ts";
 
 export const getCommand: Command = {
   name: "get",
   synopsis: "<key> | <type>/<name>",
-  summary: "Shows a value from a cluster or a snapshot file, with Kubernetes objects decoded to YAML",
+  summary: "Shows a value from a cluster, a snapshot file or a backup, with Kubernetes objects decoded to YAML",
   description:
     "Prints the value of a key, or of all keys with a prefix. Kubernetes objects are decoded to YAML, and Secrets " +
-    "are masked. With --snapshot, no cluster is needed. The formats simple and yaml are the same; " +
+    "are masked. With --snapshot or --from, no cluster is needed. The formats simple and yaml are the same; " +
     "manifest is for kubectl apply.",
   formats: ["simple", "yaml", "json", "manifest"],
   exitCodes: {
@@ -19,9 +19,10 @@ export const getCommand: Command = {
   },
   example: `  quorate get /registry/pods/default/web
   quorate get deployment/web -n shop -w manifest
-  quorate get --prefix --keys-only /registry/deployments/ --snapshot backup.db`,
+  quorate get --prefix --keys-only /registry/deployments/ --snapshot backup.db
+  quorate get /config/timeout --from s3://backups/etcd --time "1h ago"`,
   flags: [
-    ...snapshotFlags,
+    ...sourceFlags,
     { name: "rev", type: "unsigned", initial: 0n, usage: "revision to read (default: the latest)" },
     { name: "prefix", type: "bool", initial: false, usage: "show every key that starts with <key>" },
     { name: "keys-only", type: "bool", initial: false, usage: "show keys without values" },

@@ -1,15 +1,15 @@
 /** Reads and prints the keys of `quorate get`, one at a time. */
 import { emptyBytes } from "../../../base/bytes.ts";
-import { ClusterHistory } from "../../../tools/history/cluster-history.ts";
 import { type History, type KeyRange, prefixRange } from "../../../tools/history/history.ts";
 import { jsonText } from "../../../tools/kubernetes/json.ts";
 import { type ValueView, viewValue } from "../../../tools/kubernetes/view.ts";
 import type { KeyValue } from "../../../wire/gen/mvccpb/kv.ts";
-import { openContext } from "../../etcdctl/connect.ts";
 import { bytesOf } from "../../../base/escaped-bytes.ts";
 import type { Invocation } from "../../shared/command.ts";
 import { badArguments } from "../../shared/failure.ts";
 import { readKey } from "../history/read-names.ts";
+import { clusterOpener, pointOfFlags, withPast } from "../history/past.ts";
+import { checkSourceFlags } from "../snapshot-flags.ts";
 import { printManifest } from "./manifests.ts";
 import { openSnapshotFile } from "./snapshot-file.ts";
 import { keyFields, shownKey, wantsJson } from "./value-flags.ts";
@@ -27,13 +27,19 @@ export async function runGet(invocation: Invocation): Promise<void> {
   const prefix = isPrefix ? prefixRange(bytesOf(args[0])) : undefined;
   const printFrom = async (history: History): Promise<void> =>
     print(history, prefix ?? { key: await request.resolve(history), rangeEnd: emptyBytes }, invocation);
+  checkSourceFlags(flags);
+  const point = pointOfFlags(invocation);
   if (flags.changed("snapshot")) {
     const file = await openSnapshotFile(flags.text("snapshot"), terminal, flags.text("identity-file"));
     return printFrom(file.history).finally(() => file.close());
   }
-  if (flags.changed("identity-file")) throw badArguments("--identity-file needs --snapshot");
-  const { connect, timeoutMs } = await openContext(invocation, { isQuiet: true });
-  await printFrom(await ClusterHistory.open(await connect(), prefix?.key ?? request.firstKey, timeoutMs));
+  const range = prefix ?? { key: request.firstKey, rangeEnd: emptyBytes };
+  const openCluster = clusterOpener(invocation, range.key);
+  if (!flags.changed("from")) return printFrom(await openCluster());
+  await withPast(invocation, { range, openCluster, cluster: "witness" }, async (past) => {
+    const history = await (typeof point === "number" ? past.atTime(point) : past.at(point ?? (await past.newest())));
+    await printFrom(history);
+  });
 }
 
 async function print(history: History, range: KeyRange, { flags, terminal }: Invocation): Promise<void> {

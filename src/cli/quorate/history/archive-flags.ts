@@ -19,3 +19,11 @@ export const archiveFlags: readonly FlagSpec[] = [
     usage: "use only the backups of this cluster, by hexadecimal ID (default: the running cluster)",
   },
 ];
+
+/** For the commands that search backwards. */
+export const searchAllFlag: FlagSpec = {
+  name: "search-all",
+  type: "bool",
+  initial: false,
+  usage: "with --from: search all backups for keys that the recent ones lack, however long it takes",
+};

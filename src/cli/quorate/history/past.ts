@@ -4,16 +4,17 @@ import { messageOf } from "../../../base/errors.ts";
 import { parseUserTime } from "../../../base/user-time.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
 import { mute } from "../../../platform/quiet-logger.ts";
-import type { ClusterHistory } from "../../../tools/history/cluster-history.ts";
+import { ClusterHistory } from "../../../tools/history/cluster-history.ts";
 import type { KeyRange } from "../../../tools/history/history.ts";
 import { Past } from "../../../tools/history/past.ts";
 import { RepositoryArchive } from "../../../tools/history/repository-archive.ts";
 import { createNodePlatform } from "../../../platform/node/index.ts";
+import { type Context, openContext } from "../../etcdctl/connect.ts";
 import type { Invocation } from "../../shared/command.ts";
 import { badArguments } from "../../shared/failure.ts";
 import { temporaryFilesIn } from "../../shared/snapshot-database.ts";
 import { temporaryPath, withBackups } from "../restore/backups.ts";
-import { archiveFlags } from "./archive-flags.ts";
+import { archiveFlags, searchAllFlag } from "./archive-flags.ts";
 
 export interface PastOptions {
   /** The keys that the command reads. */
@@ -40,7 +41,7 @@ export async function withPast<Result>(
   const { range, openCluster, report = (message) => terminal.error.write(`${message}\n`) } = options;
   const nowMs = Date.now();
   if (!flags.changed("from")) {
-    const stray = archiveFlags.find(({ name }) => flags.changed(name));
+    const stray = [...archiveFlags, searchAllFlag].find(({ name }) => flags.changed(name));
     if (stray !== undefined) throw badArguments(`--${stray.name} needs --from`);
     const space = { createFile: temporaryFilesIn(new NodeDisk(mute), [tmpdir()]) };
     return use(new Past({ cluster: await openCluster(), archive: undefined, space, nowMs }));
@@ -66,6 +67,7 @@ export async function withPast<Result>(
       range,
       path: temporaryPath(),
       report,
+      searchesAll: flags.changed("search-all") && flags.bool("search-all"),
       onProgress: ({ done, total }) => terminal.progress?.show(done, total),
     });
     try {
@@ -92,4 +94,29 @@ export function timeOfFlag(
   } catch (error) {
     throw badArguments(`--${name}: ${messageOf(error)}`);
   }
+}
+
+/** A number alone is a revision. Any other text is a time, as in {@link timeOfFlag}. */
+export function revisionOrTimeOf(
+  invocation: Pick<Invocation, "flags" | "terminal">,
+  name: string,
+): bigint | number | undefined {
+  const text = invocation.flags.text(name);
+  return /^\d+$/.test(text) ? BigInt(text) : timeOfFlag(invocation, name);
+}
+
+/** The revision of `--rev`, or the time of `--time`. */
+export function pointOfFlags(invocation: Invocation): bigint | number | undefined {
+  const { flags } = invocation;
+  if (flags.changed("time") && flags.changed("rev")) throw badArguments("--time and --rev exclude each other");
+  return timeOfFlag(invocation, "time") ?? (flags.integer("rev") || undefined);
+}
+
+/** Reads the connection flags only when it is called. @param key - any key that the user may read. */
+export function clusterOpener(invocation: Invocation, key: Uint8Array): () => Promise<ClusterHistory> {
+  let context: Promise<Context> | undefined;
+  return async () => {
+    const { connect, timeoutMs } = await (context ??= openContext(invocation, { isQuiet: true }));
+    return ClusterHistory.open(await connect(), key, timeoutMs);
+  };
 }

@@ -1,5 +1,7 @@
 /** Reads and prints the versions of `quorate history`. */
+import { formatTime } from "../../../backup/repository/repository.ts";
 import { emptyBytes } from "../../../base/bytes.ts";
+import { printableText } from "../../../base/printable-text.ts";
 import { ClusterHistory } from "../../../tools/history/cluster-history.ts";
 import {
   extendKeyHistory,
@@ -8,16 +10,19 @@ import {
   type KeyVersion,
   readKeyHistory,
 } from "../../../tools/history/key-history.ts";
+import { decodeStored } from "../../../tools/kubernetes/decode.ts";
 import { diffValues, formatDiff } from "../../../tools/kubernetes/diff.ts";
-import { jsonText } from "../../../tools/kubernetes/json.ts";
+import { type Json, jsonText } from "../../../tools/kubernetes/json.ts";
+import { managerOf, managersOf } from "../../../tools/kubernetes/manager.ts";
 import { type ViewOptions, viewValue } from "../../../tools/kubernetes/view.ts";
+import type { KeyValue } from "../../../wire/gen/mvccpb/kv.ts";
 import { openContext } from "../../etcdctl/connect.ts";
 import type { Invocation } from "../../shared/command.ts";
 import { badArguments } from "../../shared/failure.ts";
 import { keyFields, shownKey, wantsJson } from "../get/value-flags.ts";
 import { valueFields } from "../get/value-json.ts";
 import { viewOptions } from "../get/view-options.ts";
-import { withArchive } from "./archive.ts";
+import { withPast } from "./past.ts";
 import { readKey } from "./read-names.ts";
 
 /** All listed versions are held in memory. */
@@ -37,14 +42,24 @@ export async function runHistory(invocation: Invocation): Promise<void> {
   const key = await request.resolve(await ClusterHistory.open(client, request.firstKey, timeoutMs));
   const recent = await readKeyHistory(client, key, options);
   const openCluster = (): Promise<ClusterHistory> => ClusterHistory.open(client, key, timeoutMs);
-  const history = await withArchive(invocation, openCluster, { key, rangeEnd: emptyBytes }, async (archive) =>
-    archive === undefined ? { ...recent, gaps: [] } : extendKeyHistory(recent, archive, key, options),
+  const times = new Map<bigint, number | undefined>();
+  const history = await withPast(
+    invocation,
+    { range: { key, rangeEnd: emptyBytes }, openCluster },
+    async ({ archive }) => {
+      if (archive === undefined) return { ...recent, gaps: [] };
+      const extended = await extendKeyHistory(recent, archive, key, options);
+      // Another history may have used the revisions of the cluster's versions too.
+      const timed = extended.versions.slice(archive.selectsOtherHistory ? recent.versions.length : 0, limit);
+      for (const { revision } of timed) times.set(revision, await archive.timeOf(revision));
+      return extended;
+    },
   );
 
   const { versions, compactRevision, revision } = history;
   const described = versions
     .slice(0, limit)
-    .map((version, at) => describe(version, versions.at(at + 1), viewOptions(flags)));
+    .map((version, at) => describe(version, versions.at(at + 1), times.get(version.revision), viewOptions(flags)));
   const more = versions.length > limit;
   const gaps = history.gaps.filter(({ from }) => !more || from > versions[limit - 1].revision);
   if (isJson) {
@@ -82,13 +97,27 @@ function describeGap(gap: KeyGap, isLatest: boolean): string {
   return `${rangeOf(gap)}: not in the backups; the key ${change}${isLatest ? ", and does not exist now" : ""}\n`;
 }
 
-function describe({ revision, kv }: KeyVersion, previous: KeyVersion | undefined, options: ViewOptions) {
-  if (kv === undefined) return { fields: { revision, type: "deleted" }, text: `revision ${revision}: deleted\n` };
+function describe(
+  { revision, kv }: KeyVersion,
+  previous: KeyVersion | undefined,
+  timeMs: number | undefined,
+  options: ViewOptions,
+) {
+  const time = timeMs === undefined ? undefined : formatTime(timeMs);
+  if (kv === undefined)
+    return {
+      fields: { revision, type: "deleted", time },
+      text: `revision ${revision}: deleted\n${originOf(time, undefined)}`,
+    };
   const type = kv.version === 1n ? "created" : "modified";
   const isAdjacent = previous?.kv?.createRevision === kv.createRevision && previous.kv.version === kv.version - 1n;
   const base = isAdjacent ? previous.kv : undefined;
   const view = viewValue(kv, options);
   const diff = formatDiff(diffValues(base, kv, options));
+  const [before, after] = [base, kv].map((each) => each && objectOf(each, options));
+  const manager = type === "created" || before !== undefined ? managerOf(before, after, timeMs) : undefined;
+  const isManaged = managersOf(after).length > 0;
+  const origin = originOf(time, manager ?? (isManaged ? "an unknown manager" : undefined));
   const notes = [
     `version ${kv.version}`,
     view.label.replaceAll("\n", " "),
@@ -97,9 +126,19 @@ function describe({ revision, kv }: KeyVersion, previous: KeyVersion | undefined
   ];
   const body = diff === "" && base !== undefined ? "(no visible change)\n" : diff;
   return {
-    fields: { revision, type, ...valueFields(kv, view), diff },
-    text: `revision ${revision}: ${type} (${notes.join(", ")})\n${body}`,
+    fields: { revision, type, time, manager, ...valueFields(kv, view), diff },
+    text: `revision ${revision}: ${type} (${notes.join(", ")})\n${origin}${body}`,
   };
+}
+
+function originOf(time: string | undefined, manager: string | undefined): string {
+  const parts = [time && `at ${time}`, manager && `by ${printableText(manager)}`].filter(Boolean);
+  return parts.length === 0 ? "" : `${parts.join(" ")}\n`;
+}
+
+function objectOf(kv: KeyValue, { decryptor }: ViewOptions): Json | undefined {
+  const decoded = decodeStored(kv, decryptor);
+  return "object" in decoded ? decoded.object : undefined;
 }
 
 function footer({ versions, compactRevision }: KeyHistory, limit: number): string[] {

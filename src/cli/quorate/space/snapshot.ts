@@ -1,6 +1,8 @@
 /** Measures a snapshot file, with a progress bar on a terminal. */
+import type { TemporaryFiles } from "../../../offline/inspect/temporary-files.ts";
 import { NodeClock } from "../../../platform/node/clock.ts";
 import { slicerOf } from "../../../platform/slicer.ts";
+import type { BoltDb } from "../../../storage/bbolt/db.ts";
 import { readSnapshotSpace } from "../../../tools/diagnosis/snapshot-space.ts";
 import type { MemberSpace } from "../../../tools/diagnosis/space.ts";
 import { temporaryFilesFor } from "../../shared/snapshot-database.ts";
@@ -21,13 +23,21 @@ export function measureSnapshotFile(
   { limit, terminal, identityFile }: MeasureOptions,
 ): Promise<MemberSpace> {
   return readSnapshot(path, terminal, identityFile, async (db, disk) => {
-    const space = await readSnapshotSpace(db, {
-      limit,
-      createFile: temporaryFilesFor(disk, path),
-      run: (steps) => slicerOf(new NodeClock()).run("usage report", steps),
-      onProgress: (share) => terminal.progress?.show(Math.floor(share * 100), 100),
-    });
+    const space = await measureDatabase(db, temporaryFilesFor(disk, path), { limit, terminal });
     db.close();
     return space;
+  });
+}
+
+export function measureDatabase(
+  db: BoltDb,
+  createFile: TemporaryFiles,
+  { limit, terminal }: Omit<MeasureOptions, "identityFile">,
+): Promise<MemberSpace> {
+  return readSnapshotSpace(db, {
+    limit,
+    createFile,
+    run: (steps) => slicerOf(new NodeClock()).run("usage report", steps),
+    onProgress: (share) => terminal.progress?.show(Math.floor(share * 100), 100),
   });
 }

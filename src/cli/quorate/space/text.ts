@@ -11,7 +11,7 @@ import type { KeyCounts } from "../../../tools/diagnosis/count-keys.ts";
 import { columns } from "../columns.ts";
 import { quotasText } from "./quotas-text.ts";
 
-const keyWidth = 60;
+export const keyWidth = 60;
 const compactionWarning =
   "  Consequence:    a compaction discards the history that undelete needs; run quorate backup save first\n";
 const volumeWarning =
