@@ -16,13 +16,14 @@ import { message, protobufObject } from "./kubernetes-values.ts";
 import { program, removeFolder, runAsync, ServerProcess, temporaryFolder } from "./process.ts";
 
 export interface UndeleteJson {
+  readonly isComplete: boolean;
   readonly revision: number;
   readonly source: string;
   readonly restored: number;
   readonly transactions: number;
   readonly keys: readonly { key: string; newUid?: string }[];
-  readonly skipped: readonly { key: string; reason: string; detail?: string }[];
-  readonly warnings: readonly { code: string; keys: string[] }[];
+  readonly skipped: readonly { key: string; reason: string; detail?: string; isMissing: boolean }[];
+  readonly warnings: readonly { code: string; message: string; keys: string[] }[];
   readonly otherDeletions: readonly { began: number; firstKey: string }[];
   readonly requiredStep?: string;
 }
@@ -82,9 +83,13 @@ export function undeleteCases(command: () => string): void {
   }
 
   async function undelete(...args: string[]): Promise<UndeleteJson> {
-    const { stdout, stderr } = await quorate(["undelete", "--yes", "-w", "json", ...args]);
-    expect(stderr).toBe("");
-    return JSON.parse(stdout) as UndeleteJson;
+    const { exit, stdout, stderr } = await quorate(["undelete", "--yes", "-w", "json", ...args]);
+    expect(stdout, stderr).not.toBe("");
+    const result = JSON.parse(stdout) as UndeleteJson;
+    expect([exit, stderr]).toEqual(
+      result.isComplete ? [0, ""] : [3, expect.stringMatching(/^Error: .* is partial: .*\n$/)],
+    );
+    return result;
   }
 
   async function remove(key: string): Promise<bigint> {
@@ -182,7 +187,7 @@ revision ${first}: created (version 1, text, 7 B)
       expect(await quorate(["undelete", "/app/"], "n\n")).toMatchObject({ exit: 1 });
       expect(await quorate(["undelete", "/app/", "-w", "json"], "y\n")).toMatchObject({ exit: 1 });
       expect((await quorate(["undelete", "/app/", "--dry-run", "--yes"])).stdout).toContain(
-        `--rev ${earlier - 1n}: /app/old`,
+        `--deletion ${earlier}: /app/old`,
       );
       expect(await pairs("/app/")).toEqual({ b: "newer" });
       expect((await quorate(["undelete", "/app/"], "y\n")).stdout).toContain("Restored 1 key");
@@ -212,8 +217,9 @@ revision ${first}: created (version 1, text, 7 B)
       await put(client, "/leased/revoked", "x", revoked.ID);
       await remove("/leased/");
       await client.call(methods.leaseRevoke, { ID: revoked.ID });
-      expect(reasons(await undelete("/leased/"))).toEqual({ revoked: "lease-expired" });
-      await undelete("/leased/", "--detach-leases");
+      const first = await undelete("/leased/");
+      expect([first.isComplete, reasons(first)]).toEqual([false, { revoked: "lease-expired" }]);
+      expect(await undelete("/leased/", "--detach-leases")).toMatchObject({ isComplete: true });
       await client.call(methods.leaseRevoke, { ID: alive.ID });
       expect(await pairs("/leased/")).toEqual({ revoked: "x" });
     });
@@ -227,7 +233,7 @@ revision ${first}: created (version 1, text, 7 B)
       expect(await pairs("/many/")).toEqual(before);
     });
 
-    test("a lock that was released after the deletion is skipped, unless its revision is given", async () => {
+    test("a lock that was released after the deletion is skipped, unless it is named", async () => {
       const { ID } = await client.call(methods.leaseGrant, { TTL: 600n });
       await put(client, "/released/config", "x");
       await put(client, "/released/lock", "", ID);
@@ -235,10 +241,48 @@ revision ${first}: created (version 1, text, 7 B)
       await remove("/released/lock");
       expect(reasons(await undelete("/released/"))).toEqual({ lock: "deleted-later" });
       expect(await pairs("/released/")).toEqual({ config: "x" });
-      expect(await undelete("/released/", `--rev=${revision}`)).toMatchObject({
+      expect(reasons(await undelete("/released/", `--rev=${revision}`))).toEqual({
+        config: "exists",
+        lock: "released",
+      });
+      expect(await undelete("--key=/released/lock")).toMatchObject({
         restored: 1,
         warnings: [{ code: "lease-alive", keys: ["/released/lock"] }],
       });
+    });
+
+    test("the key of etcd's lock never comes back", async () => {
+      const { ID } = await client.call(methods.leaseGrant, { TTL: 600n });
+      const key = `/mutex/job/${ID.toString(16)}`;
+      await put(client, key, "", ID);
+      await put(client, "/mutex/config", "x");
+      await remove("/mutex/");
+      for (const selection of ["/mutex/", `--key=${key}`])
+        expect(await undelete(selection)).toMatchObject({ isComplete: false, skipped: [{ key, reason: "released" }] });
+      expect(await pairs("/mutex/")).toEqual({ config: "x" });
+    });
+
+    test("--key restores exactly the named keys, and --deletion exactly one deletion with its values", async () => {
+      for (const name of ["db", "db-password", "a,b", "c", "d"]) await put(client, `/cfg/${name}`, "first");
+      await remove("/cfg/db");
+      await put(client, "/cfg/db-password", "second");
+      const older = await remove("/cfg/db-password");
+      await put(client, "/cfg/db-password", "third");
+      await remove("/cfg/a,b");
+      await remove("/cfg/");
+      expect(await undelete("--key=/cfg/db", "--key=/cfg/a,b")).toMatchObject({ isComplete: true, restored: 2 });
+      expect(await undelete("--key=/cfg/db", "--key=/cfg/typo")).toMatchObject({
+        isComplete: false,
+        warnings: [{ code: "not-found", keys: ["/cfg/typo"] }],
+      });
+      expect(await undelete("/cfg/", `--deletion=${older}`)).toMatchObject({
+        isComplete: true,
+        warnings: [{ code: "superseded" }],
+      });
+      expect(await pairs("/cfg/")).toEqual({ db: "first", "a,b": "first", "db-password": "second" });
+      expect((await quorate(["undelete", "/cfg/", `--deletion=${older - 1n}`])).stderr).toContain(
+        "found no deleted key",
+      );
     });
 
     test("a value that is too large for a transaction is named, and does not block other keys", async () => {
@@ -247,14 +291,14 @@ revision ${first}: created (version 1, text, 7 B)
       await remove("/big/");
       const { exit, stdout } = await quorate(["undelete", "/big/", "--yes", "-w", "json"]);
       expect([exit, JSON.parse(stdout)]).toMatchObject([
-        1,
+        3,
         { restored: 2, skipped: [{ key: "/big/a", reason: "too-large" }], error: expect.stringContaining("/big/a") },
       ]);
       expect(await pairs("/big/")).toEqual({ b: "b", c: "c" });
       expect(await quorate(["undelete", "/big/", "--yes"])).toMatchObject({
-        exit: 1,
+        exit: 3,
         stdout: expect.stringContaining("--max-request-bytes"),
-        stderr: expect.stringContaining("/big/a is too large"),
+        stderr: expect.stringContaining("/big/a is skipped (too-large)"),
       });
     });
 
@@ -296,12 +340,17 @@ revision ${first}: created (version 1, text, 7 B)
       expect(await pairs("/killed/")).toEqual(before);
     });
 
-    test.each([[[]], [[""]], [["/a", "--namespace=b"]], [["--namespace=a/b"]], [["/a", "--rev=0"]]])(
-      "rejects %j",
-      async (args) => {
-        expect((await quorate(["undelete", ...args])).exit).toBe(128);
-      },
-    );
+    test.each([
+      [[]],
+      [[""]],
+      [["/a", "--namespace=b"]],
+      [["--namespace=a/b"]],
+      [["/a", "--rev=0"]],
+      [["/a", "--key=/b"]],
+      [["/a", "--rev=2", "--deletion=3"]],
+    ])("rejects %j", async (args) => {
+      expect((await quorate(["undelete", ...args])).exit).toBe(128);
+    });
   });
 
   describe("undelete of Kubernetes objects", () => {
@@ -495,8 +544,9 @@ revision ${first}: created (version 1, text, 7 B)
       await store(old, manifest("Secret", "old"));
       await remove(old);
       await store("/k8s/configmaps/passed/owner", owner);
-      for (const path of ["secrets", "pods", "events", "leases"]) {
-        await store(`/k8s/${path}/passed/tls`, manifest("Object", "tls", { owner }));
+      for (const kind of ["Secret", "Pod", "Event", "Lease"]) {
+        const path = `${kind.toLowerCase()}s`;
+        await store(`/k8s/${path}/passed/tls`, manifest(kind, "tls", { owner }));
         await remove(`/k8s/${path}/passed/tls`);
       }
       expect(await undelete("-n", "passed", "--dry-run")).toMatchObject({
@@ -527,6 +577,70 @@ revision ${first}: created (version 1, text, 7 B)
       const result = await undelete("-n", namespace, "--dry-run");
       expect(result.keys.map(({ key }) => key.split("/").at(-1))).toEqual(restored);
       expect(reasons(result)).toEqual(Object.fromEntries(skipped.map((name) => [name, "deleted-later"])));
+    });
+
+    test("dependents come back from other prefixes, unless they were orphaned, replaced before, or not named", async () => {
+      const [one, two, kept] = ["one", "two", "kept"].map((name) => manifest("Widget", name));
+      const owned = manifest("ConfigMap", "owned", { owner: two });
+      const keyOf = (path: string): string => `/k8s/${path.replace(/\/(?!.*\/)/, "/follow/")}`;
+      const objects = {
+        "example.com/widgets/one": one,
+        "example.com/widgets/two": two,
+        "example.com/widgets/kept": kept,
+        "configmaps/owned": owned,
+        "roles/indirect": manifest("Role", "indirect", { owner: owned }),
+        "configmaps/orphan": manifest("ConfigMap", "orphan", { owner: two }),
+        "configmaps/replaced": manifest("ConfigMap", "replaced", { owner: two }),
+        "configmaps/other": manifest("ConfigMap", "other", { owner: kept }),
+      };
+      await store("/k8s/namespaces/follow", manifest("Namespace", "follow"));
+      for (const [path, object] of Object.entries(objects)) await store(keyOf(path), object);
+      await remove(keyOf("example.com/widgets/one"));
+      await remove(keyOf("configmaps/replaced"));
+      await store(keyOf("configmaps/orphan"), manifest("ConfigMap", "orphan"));
+      await store(keyOf("configmaps/late"), manifest("ConfigMap", "late", { owner: two }));
+      await remove(keyOf("example.com/widgets/two"));
+      for (const resource of ["configmaps", "roles"]) await remove(keyOf(`${resource}/`));
+
+      const dependents = ["configmaps/late", "configmaps/owned", "roles/indirect"].map(keyOf);
+      const exact = await undelete(`--key=${keyOf("example.com/widgets/two")}`, "--dry-run");
+      expect(exact.keys).toHaveLength(1);
+      expect(exact.warnings.find(({ code }) => code === "dependents-omitted")?.keys.sort()).toEqual(dependents);
+      const { keys, requiredStep } = await undelete(keyOf("example.com/widgets/"));
+      expect(keys.map(({ key }) => key).filter((key) => !key.includes("/widgets/"))).toEqual(dependents);
+      expect(requiredStep).toBeUndefined();
+      expect(await ownerOf(keyOf("configmaps/owned"))).toBe(
+        (await load(keyOf("example.com/widgets/two"))).metadata.uid,
+      );
+      await remove(keyOf("roles/"));
+      expect(await undelete(keyOf("example.com/widgets/"))).toMatchObject({ restored: 1, isComplete: true });
+    });
+
+    test("a namespace includes the objects of other API servers, and neither applications' keys nor other clusters'", async () => {
+      const inShop = (kind: string, name: string, owner?: Manifest): Manifest => {
+        const object = manifest(kind, name, owner && { owner });
+        return { ...object, metadata: { ...object.metadata, namespace: "clients" } as Manifest["metadata"] };
+      };
+      const [namespace, config] = [manifest("Namespace", "clients"), inShop("DeploymentConfig", "web")];
+      const objects = {
+        "/k8s/controllers/clients/web-1": inShop("ReplicationController", "web-1", config),
+        "/openshift.io/deploymentconfigs/clients/web": config,
+        "/wardle/example.com/flunders/clients/f": inShop("Flunder", "f"),
+      };
+      const others = {
+        "/openshift.io/oauth/clients/web": manifest("OAuthClient", "web"),
+        "/settings/app/clients/limit": { limit: 1 },
+        "/second/configmaps/clients/c": inShop("ConfigMap", "c"),
+      };
+      await store("/second/namespaces/kube-system", manifest("Namespace", "kube-system"));
+      onTestFinished(async () => void (await remove("/second/")));
+      const all = Object.entries({ ...objects, ...others, "/k8s/namespaces/clients": namespace });
+      for (const [key, object] of all) await store(key, object);
+      await store("/k8s/namespaces/clients", terminating(namespace));
+      for (const [key] of all) await remove(key);
+      const { keys, skipped } = await undelete("-n", "clients", "--etcd-prefix=/k8s");
+      expect(skipped).toEqual([]);
+      expect(keys.map(({ key }) => key)).toEqual([...Object.keys(objects), "/k8s/namespaces/clients"].sort());
     });
 
     test("a volume that would be reclaimed is not restored without its claim", async () => {

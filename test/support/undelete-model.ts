@@ -22,15 +22,20 @@ import type { SortSpace } from "../../src/offline/inspect/key-sorter.ts";
 import { unlinkedFiles } from "../../src/offline/inspect/temporary-files.ts";
 import { ClusterHistory } from "../../src/tools/history/cluster-history.ts";
 import type { Archive } from "../../src/tools/history/history.ts";
+import { Past } from "../../src/tools/history/past.ts";
 import { soleLayout } from "../../src/tools/kubernetes/layout.ts";
 import { defaultLimits } from "../../src/tools/undelete/batches.ts";
-import { keyBytes, keyText, namespaceScope, prefixScope } from "../../src/tools/history/scope.ts";
-import { carryOut, propose, selectKeys } from "../../src/tools/undelete/undelete.ts";
+import { keyBytes, keysScope, keyText, namespaceScope, prefixScope } from "../../src/tools/history/scope.ts";
+import { selectKeys } from "../../src/tools/undelete/selection.ts";
+import { carryOut, isComplete, propose } from "../../src/tools/undelete/undelete.ts";
 
 export interface UndeleteRequest {
   /** A key prefix if it starts with a slash, and otherwise a namespace. */
   readonly scope: string;
   readonly revision?: bigint;
+  /** Names the keys instead, of which `scope` is a prefix. */
+  readonly keys?: readonly string[];
+  readonly deletedAt?: bigint;
   /** Carries out the plan. Report the result to `UndeleteModel.recordUndelete`. */
   readonly writes?: boolean;
 }
@@ -38,6 +43,7 @@ export interface UndeleteRequest {
 export interface UndeleteResult {
   /** Set if the command refused; the other fields are then empty. */
   readonly error?: string;
+  readonly isComplete: boolean;
   /** The values that it writes or would write. */
   readonly values: ReadonlyMap<string, string>;
   readonly skipped: ReadonlyMap<string, string>;
@@ -53,33 +59,41 @@ export function tinySpace(): SortSpace {
   return { createFile: unlinkedFiles(disk, "/keys"), limits: { tableBytes: 1000, runsPerMerge: 16 } };
 }
 
+/** @param archive - may be a copy in memory, which has no times. */
+export function pastOf(cluster: ClusterHistory, archive?: Archive): Past {
+  const timeless = archive && ("timeOf" in archive ? archive : { ...archive, timeOf: async () => undefined });
+  return new Past({ cluster, archive: timeless as Past["archive"], space: tinySpace(), nowMs: 0 });
+}
+
 export async function runUndelete(
   client: Client,
   request: UndeleteRequest,
   archive?: Archive,
 ): Promise<UndeleteResult> {
-  const { scope: name, revision, writes = false } = request;
+  const { scope: name, revision, keys, deletedAt, writes = false } = request;
   const layout = soleLayout("/registry");
-  const scope = name.startsWith("/") ? prefixScope(keyBytes(name), layout) : namespaceScope(name, layout);
+  const scope =
+    keys !== undefined
+      ? keysScope(keys, layout, { isExact: true })
+      : name.startsWith("/")
+        ? prefixScope(keyBytes(name), layout)
+        : namespaceScope(name, layout);
   const options = { keepUids: true, detachLeases: false, limits: defaultLimits, timeoutMs };
   try {
     const cluster = await ClusterHistory.open(client, scope.range.key, timeoutMs);
-    const given = revision === undefined ? undefined : { revision, isOfArchive: false };
-    const proposal = await propose(
-      client,
-      await selectKeys(scope, { cluster, archive, space: tinySpace() }, given),
-      options,
-    );
+    const moment = revision === undefined ? { deletedAt } : { revision };
+    const proposal = await propose(client, await selectKeys(scope, pastOf(cluster, archive), moment), options);
     const outcome = writes ? await carryOut(client, proposal, options, { isStale: false }) : undefined;
     if (outcome?.failure !== undefined) throw outcome.failure;
     const { plan, warnings } = proposal;
     return {
+      isComplete: isComplete(proposal, outcome),
       values: new Map(plan.restored.map(({ key, value }) => [key, keyText(value!)])),
       skipped: new Map(plan.skipped.map(({ candidate, reason }) => [candidate.key, reason])),
       warnings: new Map(warnings.map(({ code, keys }) => [code, keys])),
     };
   } catch (error) {
-    return { error: messageOf(error), values: new Map(), skipped: new Map(), warnings: new Map() };
+    return { error: messageOf(error), isComplete: false, values: new Map(), skipped: new Map(), warnings: new Map() };
   }
 }
 
@@ -106,7 +120,8 @@ const namespaceKey = (name: string): string => `/registry/namespaces/${name}`;
 const objectKeys = (namespace: string): string[] =>
   [
     "secrets/*/db",
-    "secrets/*/sealed",
+    // An API server encrypts all new values of a resource, or none.
+    "serviceaccounts/*/sealed",
     "configmaps/*/a",
     "configmaps/*/b",
     "deployments/*/web",
@@ -139,11 +154,14 @@ function encode(key: string, { data, status, isTerminating }: State): string {
 
 export class UndeleteModel {
   readonly #random: SeededRandom;
+  /** Draws the requests that name keys or a deletion. */
+  readonly #exact: SeededRandom | undefined;
   #changes: Change[] = [];
   #counter = 0;
   #command = 0;
 
-  constructor(random: SeededRandom) {
+  constructor(random: SeededRandom, exact?: SeededRandom) {
+    this.#exact = exact;
     this.#random = random;
   }
 
@@ -177,6 +195,14 @@ export class UndeleteModel {
       "/registry/configmaps/shop/",
       "/registry/secrets/shop/db",
     ]);
+    const deletions = this.#changes.filter(({ key, state }) => state === undefined && key.startsWith("/app/"));
+    const exact = this.#exact;
+    if (deletions.length > 0 && exact?.below(4) === 0) {
+      const [one, other] = [0, 1].map(() => deletions[exact.below(deletions.length)]);
+      const kind = exact.below(3);
+      if (kind === 0) return { scope: "/app/", keys: [one.key, other.key] };
+      return { scope: "/app/", deletedAt: one.revision, ...(kind === 1 && { keys: [one.key] }) };
+    }
     const isExplicit = this.#changes.length > 0 && this.#random.below(4) === 0;
     return isExplicit ? { scope, revision: this.#pick(this.#changes).revision } : { scope };
   }
@@ -198,7 +224,8 @@ export class UndeleteModel {
    * @throws {Error} if the result violates an invariant.
    */
   check(request: UndeleteRequest, result: UndeleteResult, { isHistoryComplete }: { isHistoryComplete: boolean }): void {
-    const problem = this.#problem(request, result, isHistoryComplete);
+    const isExact = request.keys !== undefined || request.deletedAt !== undefined;
+    const problem = (isExact ? this.#exactProblem : this.#problem).call(this, request, result, isHistoryComplete);
     if (problem === undefined) return;
     const lines = this.#changes
       .filter(({ key }) => isIn(request.scope, key))
@@ -208,6 +235,36 @@ export class UndeleteModel {
       );
     const shown = JSON.stringify([result.error, ...result.values, ...result.skipped, ...result.warnings]);
     throw new Error(`undelete ${request.scope} at ${request.revision}: ${problem}\n${shown}\n${lines.join("\n")}`);
+  }
+
+  /** For named keys or a selected deletion, below `/app/`. */
+  #exactProblem({ keys, deletedAt }: UndeleteRequest, result: UndeleteResult, isComplete: boolean): string | undefined {
+    const { error, values, skipped, warnings } = result;
+    if (error !== undefined)
+      return !isComplete && /compacted|repository/.test(error) ? undefined : "refused without a reason";
+    const isInDoubt = warnings.has("history-incomplete") || warnings.has("not-found");
+    if (isInDoubt && (isComplete || result.isComplete))
+      return "doubts a complete history, or calls the result complete";
+    const own = this.#changes.filter(({ key }) => key.startsWith("/app/"));
+    const asked = keys ?? own.filter(({ revision }) => revision === deletedAt).map(({ key }) => key);
+    for (const key of asked.filter((each) => this.#state(each) === undefined)) {
+      const last = own.findLast((it) => it.key === key && it.state && it.revision < (deletedAt ?? Infinity))!.state!;
+      if (values.has(key) ? values.get(key) !== encode(key, last) && !isInDoubt : result.isComplete)
+        return `${key} is not back with its value, although the result is complete`;
+      if (!values.has(key) && !isInDoubt && !(last.lease !== 0n && skipped.has(key))) return `${key} is not restored`;
+    }
+    for (const key of values.keys()) {
+      if (keys !== undefined && !keys.includes(key)) return `${key} was not named`;
+      if (deletedAt === undefined || isInDoubt) continue;
+      // A write separates two deletions.
+      const writes = own.filter(({ actor, state }) => actor === "user" && state !== undefined).map((it) => it.revision);
+      const after = writes.findLast((revision) => revision < deletedAt) ?? 0n;
+      const before = writes.find((revision) => revision > deletedAt) ?? Infinity;
+      const isWithin = (it: Change): boolean =>
+        it.key === key && !it.state && it.revision > after && it.revision < before;
+      if (!own.some(isWithin)) return `${key} belongs to another deletion`;
+    }
+    return undefined;
   }
 
   #problem({ scope, revision }: UndeleteRequest, result: UndeleteResult, isComplete: boolean): string | undefined {
@@ -223,7 +280,9 @@ export class UndeleteModel {
     if (isTerminating()) return "ran although the namespace is terminating";
     const isWarned = (code: string, key: string): boolean => warnings.get(code)?.includes(key) === true;
     const isInDoubt = warnings.has("history-incomplete");
-    if (isInDoubt && isComplete && revision === undefined) return "doubts a complete history";
+    const mayBeSuperseded = isInDoubt || warnings.has("later-history-unread");
+    if (isInDoubt && (isComplete || result.isComplete))
+      return "doubts a complete history, or calls the result complete";
 
     for (const [key, value] of values) {
       const version = this.#versionWith(key, value);
@@ -233,7 +292,7 @@ export class UndeleteModel {
         return `${key} had another value at the revision`;
       const last = changes.findLast((it) => it.key === key && it.state !== undefined)!;
       if (last.state!.data !== version.state.data) {
-        if (!isInDoubt && !isWarned("superseded", key)) return `${key} has a superseded value, without a warning`;
+        if (!mayBeSuperseded && !isWarned("superseded", key)) return `${key} has a superseded value, without a warning`;
         const usable = changes.findLast((it) => it.key === key && it.state?.isTerminating === false)!;
         const isAvoidable = revision === undefined && !isEncrypted(key) && usable.state!.data !== version.state.data;
         if (isAvoidable && !isInDoubt) return `${key} does not have its last value`;
@@ -247,6 +306,8 @@ export class UndeleteModel {
         return `${key} belongs to an older deletion`;
       if (last.state!.lease !== 0n && version === last && !isWarned("lease-alive", key))
         return `${key} gets its lease back, without a warning`;
+      if (version === last && last.state!.lease !== 0n && isDeletedAlone(changes, key) && !isInDoubt)
+        return `${key} may block the waiters of its lock`;
       if (revision === undefined && !isInDoubt && latest?.isLasting === true && isReleased(changes, key))
         return `${key} was released by its holder`;
     }
@@ -261,12 +322,15 @@ export class UndeleteModel {
       const last = changes.findLast((it) => it.key === key && it.state && it.revision <= (revision ?? it.revision))!;
       const reasons = {
         "lease-expired": last.state!.lease !== 0n,
+        released: last.state!.lease !== 0n && (!isComplete || revision !== undefined || isDeletedAlone(changes, key)),
         "deleted-later": revision === undefined && isReleased(changes, key),
         terminating: last.state!.isTerminating && (revision !== undefined || last.command !== latest?.command),
         "namespace-terminating": this.#state(namespaceKey(namespaceOf(key) ?? ""))?.isTerminating === true,
       };
       if (!Object.entries(reasons).some(([reason, holds]) => holds && skipped.get(key) === reason))
         return `${key} is neither restored nor skipped for a true reason`;
+      if (result.isComplete && !["deleted-later", "terminating"].includes(skipped.get(key)!))
+        return `${key} is skipped, but the result is called complete`;
     }
     return undefined;
   }
@@ -384,6 +448,11 @@ export class UndeleteModel {
     const certain = this.#pick(items);
     return items.filter((item) => item === certain || this.#random.below(2) === 0);
   }
+}
+
+function isDeletedAlone(changes: readonly Change[], key: string): boolean {
+  const { revision } = changes.findLast((it) => it.key === key)!;
+  return changes.filter((it) => it.revision === revision).length === 1;
 }
 
 /** Whether the key had a lease, and the request that last deleted it deleted no key without one. */

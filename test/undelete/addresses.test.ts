@@ -6,9 +6,10 @@ import { ClusterHistory } from "../../src/tools/history/cluster-history.ts";
 import { defaultLimits } from "../../src/tools/undelete/batches.ts";
 import { keyBytes, prefixScope } from "../../src/tools/history/scope.ts";
 import { soleLayout } from "../../src/tools/kubernetes/layout.ts";
-import { carryOut, type Proposal, propose, selectKeys } from "../../src/tools/undelete/undelete.ts";
+import { selectKeys } from "../../src/tools/undelete/selection.ts";
+import { carryOut, type Proposal, propose } from "../../src/tools/undelete/undelete.ts";
 import { protobufObject } from "../support/kubernetes-values.ts";
-import { tinySpace } from "../support/undelete-model.ts";
+import { pastOf } from "../support/undelete-model.ts";
 import { VirtualFleet } from "../support/virtual-fleet.ts";
 
 const options = { keepUids: false, detachLeases: false, limits: defaultLimits, timeoutMs: 30_000 };
@@ -40,13 +41,7 @@ async function proposalFor(prefix: string, value: Uint8Array): Promise<Proposal>
   await put(key, value);
   await fleet.run(client.call(methods.deleteRange, { key: keyBytes(key) }));
   const cluster = await fleet.run(ClusterHistory.open(client, keyBytes(key), options.timeoutMs));
-  const selection = await fleet.run(
-    selectKeys(
-      prefixScope(keyBytes(key), soleLayout(prefix)),
-      { cluster, archive: undefined, space: tinySpace() },
-      undefined,
-    ),
-  );
+  const selection = await fleet.run(selectKeys(prefixScope(keyBytes(key), soleLayout(prefix)), pastOf(cluster), {}));
   return fleet.run(propose(client, selection, options));
 }
 

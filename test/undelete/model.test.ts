@@ -58,7 +58,7 @@ test.each([...seeds])("random history %i", async (seed) => {
     fleet.close();
   });
   const random = new SeededRandom(seed);
-  const model = new UndeleteModel(random);
+  const model = new UndeleteModel(random, [...regressionSeeds, ...lockSeeds].includes(seed) ? undefined : random);
   const backup = (["complete", "with gaps", "none"] as const)[seed % 3];
   const copies: ((until: bigint) => History)[] = [];
   const archive: Archive = {

@@ -1,5 +1,6 @@
 /** The keys that a command selects from a history. Here a key is a string with one character for each byte. */
 import { asBuffer, emptyBytes } from "../../base/bytes.ts";
+import type { Decryptor } from "../kubernetes/encryption-config.ts";
 import { type Layout, locateObject, placeOf } from "../kubernetes/layout.ts";
 import { isInRange, type KeyRange, prefixRange } from "./history.ts";
 
@@ -14,6 +15,8 @@ export interface Scope extends Layout {
   readonly keys: ReadonlySet<string> | undefined;
   /** Nothing else may be written, not even the dependents of the selected objects. */
   readonly isExact: boolean;
+  /** Lets `undelete` inspect encrypted objects. */
+  readonly decryptor?: Decryptor | undefined;
 }
 
 export const keyText = (key: Uint8Array): string => asBuffer(key).toString("latin1");

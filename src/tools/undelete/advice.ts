@@ -1,11 +1,11 @@
 /** What a plan cannot restore or check, and what the operator has to do. */
 import type { Candidate } from "./candidates.ts";
-import type { Choice } from "./choose-revision.ts";
 import type { LiveState } from "./live-state.ts";
-import type { ObjectFacts } from "./object-facts.ts";
+import { definitionPath, isCustom, mayOwn, type ObjectFacts } from "./object-facts.ts";
 import type { Plan } from "./plan.ts";
+import type { Doubt } from "./readability.ts";
 import { canReserve } from "./reservations.ts";
-import type { Scope } from "../history/scope.ts";
+import type { Selection } from "./selection.ts";
 
 export interface Warning {
   readonly code: string;
@@ -14,22 +14,30 @@ export interface Warning {
   readonly keys: readonly string[];
 }
 
-const workloads = new Set([
-  "deployments",
-  "replicasets",
-  "statefulsets",
-  "daemonsets",
-  "cronjobs",
-  "jobs",
-  "controllers",
+/** These warnings mean that something may still be absent, or may have an outdated value. */
+export const incompleteCodes: ReadonlySet<string> = new Set([
+  "history-incomplete",
+  "deletion-unfinished",
+  "dependents-unknown",
+  "not-found",
 ]);
 
-const isCustom = ({ resource }: ObjectFacts): boolean => resource.includes(".") && !/^api\w+\.k8s\.io\//.test(resource);
+const undo = "If its resource cannot be listed afterwards, delete the key with etcdctl.";
 
-const isEncryptedService = ({ resource, isEncrypted }: ObjectFacts): boolean =>
-  isEncrypted && resource === "services/specs";
+const doubtMessages: Readonly<Record<Doubt, (detail: string) => string>> = {
+  "key-unconfirmed": (detail) =>
+    `No live value shows that the API server still reads values with ${detail}. --encryption-config with its file decides. ${undo}`,
+  "version-unconfirmed": (detail) => `No live object shows that the API server still reads ${detail}. ${undo}`,
+  "encoding-unconfirmed": (detail) => `No live object shows that the API server still reads ${detail} values. ${undo}`,
+  "version-not-stored": (detail) =>
+    `These objects are stored as ${detail}, which is no longer in their definition's storedVersions, so an upgrade may drop ` +
+    'it. Store them in the current version afterwards, with "kubectl get -o yaml" and "kubectl replace".',
+};
 
-export function warningsOf(plan: Plan, live: LiveState, choice: Choice): Warning[] {
+const isEncryptedService = ({ resource, isOpaque }: ObjectFacts): boolean => isOpaque && resource === "services/specs";
+
+export function warningsOf(plan: Plan, live: LiveState, selection: Selection): Warning[] {
+  const { choice } = selection;
   const restoredKeys = new Set(plan.restored.map(({ key }) => key));
   const isMissing = (path: string): boolean =>
     !live.objects.has(`${live.etcdPrefix}/${path}`) && !restoredKeys.has(`${live.etcdPrefix}/${path}`);
@@ -42,8 +50,6 @@ export function warningsOf(plan: Plan, live: LiveState, choice: Choice): Warning
     if (volume === undefined) return isMissing(`persistentvolumes/${volumeName}`);
     return volume.isTerminating || (volume.claimUid !== "" && volume.claimUid !== uid);
   };
-  const definitionOf = ({ resource }: ObjectFacts): string =>
-    `apiextensions.k8s.io/customresourcedefinitions/${resource.split("/").reverse().join(".")}`;
   const hasEncryptedService = [...live.objects.values()].some((it) => it !== undefined && isEncryptedService(it));
   const isUnprotected = (facts: ObjectFacts): boolean =>
     isEncryptedService(facts) || facts.addresses.some((it) => hasEncryptedService || !canReserve(it, live));
@@ -61,9 +67,28 @@ export function warningsOf(plan: Plan, live: LiveState, choice: Choice): Warning
       keys: choice.laterOwned.filter((key) => !restoredKeys.has(key) && !explained.has(key)),
     },
     {
+      code: "not-found",
+      message: "These keys do not exist, and the history that was read has no such deletion of them.",
+      keys: selection.notFound,
+    },
+    {
+      code: "dependents-omitted",
+      message:
+        "These objects were deleted with the selected ones, and are not restored, because --key selects nothing else. Give " +
+        "the owner's key as the argument instead, or add them with --key.",
+      keys: selection.omitted,
+    },
+    {
+      code: "dependents-unknown",
+      message:
+        "These objects may have been deleted with the selected ones, but their owners are encrypted. Repeat the command " +
+        "with --encryption-config, or restore those that you miss with --key.",
+      keys: selection.unknownDependents,
+    },
+    {
       code: "superseded",
       message:
-        "These keys were changed after the value that is restored. The later value was written after the given revision, or " +
+        "These keys were changed after the value that is restored. The later value was written after the given revision or deletion, or " +
         'while the object or its namespace was terminating. Compare them with "quorate history KEY".',
       keys: plan.restored.flatMap(({ key }) => (choice.superseded.has(key) ? key : [])),
     },
@@ -112,8 +137,8 @@ export function warningsOf(plan: Plan, live: LiveState, choice: Choice): Warning
       code: "encrypted",
       message:
         "These values are encrypted at rest. They are restored unchanged, and their owners, addresses and deletion state " +
-        "cannot be inspected. The API server must still have their encryption key.",
-      keys: where(({ isEncrypted }) => isEncrypted),
+        "are inspected only with --encryption-config.",
+      keys: where(({ isOpaque }) => isOpaque),
     },
     {
       code: "namespace-missing",
@@ -123,7 +148,7 @@ export function warningsOf(plan: Plan, live: LiveState, choice: Choice): Warning
     {
       code: "definition-missing",
       message: `The API server does not serve these objects until their CustomResourceDefinition exists. Undelete it from ${live.etcdPrefix}/apiextensions.k8s.io/customresourcedefinitions/.`,
-      keys: where((facts) => isCustom(facts) && isMissing(definitionOf(facts))),
+      keys: where((facts) => isCustom(facts) && isMissing(definitionPath(facts))),
     },
     {
       code: "cluster-scoped",
@@ -131,17 +156,23 @@ export function warningsOf(plan: Plan, live: LiveState, choice: Choice): Warning
       keys: choice.clusterScoped.filter((key) => !live.objects.has(key)),
     },
   ].filter(({ keys }) => keys.length > 0);
-  return [...warnings, ...choice.doubts.map((message) => ({ code: "history-incomplete", message, keys: [] }))];
+  const doubts = [...Map.groupBy(plan.doubtful, ({ doubt, detail }) => doubtMessages[doubt](detail))];
+  const unread = `Changes between revisions ${choice.revision} and ${choice.unreadUntil} were not read, so keys may have had later values.`;
+  return [
+    ...doubts.map(([message, each]) => ({
+      code: each[0].doubt,
+      message,
+      keys: each.map(({ candidate }) => candidate.key),
+    })),
+    ...warnings,
+    ...(choice.unreadUntil === undefined ? [] : [{ code: "later-history-unread", message: unread, keys: [] }]),
+    ...choice.doubts.map((message) => ({ code: "history-incomplete", message, keys: [] })),
+  ];
 }
 
 /** Whether an object keeps a UID that the garbage collector may have cached as that of an absent owner. */
-export function needsControllerRestart({ restored, keptOwners, uids }: Plan, { namespace }: Scope): boolean {
-  const mayOwn = ({ facts }: Candidate): boolean => {
-    if (facts === undefined || uids.has(facts.uid)) return false;
-    // Within a namespace the dependents of an owner are known, unless they are encrypted.
-    const hasUnknownDependents = namespace === undefined || hasEncrypted;
-    return hasUnknownDependents && (workloads.has(facts.resource) || isCustom(facts));
-  };
-  const hasEncrypted = restored.some(({ facts }) => facts?.isEncrypted === true);
-  return keptOwners.length > 0 || restored.some(mayOwn);
+export function needsControllerRestart({ restored, keptOwners, uids }: Plan, selection: Selection): boolean {
+  const hasUnknownDependents = !selection.hasAllDependents || restored.some(({ facts }) => facts?.isOpaque === true);
+  const keepsUid = ({ facts }: Candidate): boolean => facts !== undefined && !uids.has(facts.uid) && mayOwn(facts);
+  return keptOwners.length > 0 || (hasUnknownDependents && restored.some(keepsUid));
 }

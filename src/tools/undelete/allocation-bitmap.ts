@@ -11,7 +11,7 @@ import { WireReader, WireType } from "../../wire/hot/wire-reader.ts";
 import { decompress, isCompressed } from "../kubernetes/compression.ts";
 import { decodeValue } from "../kubernetes/decode.ts";
 import { isObject, jsonText, stringAt } from "../kubernetes/json.ts";
-import type { Address } from "./object-facts.ts";
+import type { Address } from "./requirements.ts";
 
 export const bitmapNames = {
   "node port": ["servicenodeports"],

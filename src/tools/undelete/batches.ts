@@ -79,10 +79,12 @@ function rank(tree: readonly Candidate[]): number {
   if (facts === undefined) return 0;
   // A volume whose claim is absent would be reclaimed.
   if (facts.resource === "persistentvolumes") return 20;
+  // A webhook or an aggregated API fails requests until its Service exists.
+  if (facts.calledServices.length > 0 && facts.definition === undefined) return 20;
   // The token Secret of an absent ServiceAccount would be deleted.
   if (facts.namespace === "" || facts.resource === "serviceaccounts") return 1;
   // The owners of an encrypted object are unknown, so it follows everything that may own it.
-  if (facts.isEncrypted) return facts.resource === "secrets" ? 19 : 11 + generatedResources.indexOf(facts.resource);
+  if (facts.isOpaque) return facts.resource === "secrets" ? 19 : 11 + generatedResources.indexOf(facts.resource);
   return tree.length === 1 ? 2 : 3;
 }
 

@@ -2,6 +2,8 @@
 import { humanSize } from "../../base/human-size.ts";
 import type { KeyValue } from "../../wire/gen/mvccpb/kv.ts";
 import { valueAt } from "../history/key-history.ts";
+import { placeOf } from "../kubernetes/layout.ts";
+import type { RegistryKey } from "../kubernetes/registry-key.ts";
 import { type Choice, historyAt, type Sources } from "./choose-revision.ts";
 import { unrelatedKeys } from "./later-deletions.ts";
 import { inspectObject, type ObjectFacts } from "./object-facts.ts";
@@ -15,11 +17,15 @@ export interface Candidate {
   /** The revision that wrote the value. */
   readonly modRevision: bigint;
   readonly lease: bigint;
+  /** Undefined unless the key looks like that of a Kubernetes object. */
+  readonly place: RegistryKey | undefined;
   /** Undefined unless it is a Kubernetes object. */
   readonly facts: ObjectFacts | undefined;
   readonly pinnedUids: ReadonlySet<string>;
   /** Its deletion is neither the chosen one nor a consequence of it. */
   readonly isUnrelated: boolean;
+  /** It has a lease, and its holder may have deleted it. */
+  readonly mayBeReleased: boolean;
 }
 
 /** The plan is held in memory. */
@@ -41,13 +47,11 @@ export async function readCandidates(scope: Scope, choice: Choice, sources: Sour
     cluster.read(range, cluster.newest, { filter, keysOnly: true }),
     choice.laterRevisions,
   );
-  const candidates = new Map<string, Omit<Candidate, "isUnrelated">>();
+  const candidates = new Map<string, Candidate>();
   let bytes = 0;
-  const add = (
-    { key: storedKey, value, createRevision, modRevision, lease }: KeyValue,
-    createdNow: bigint | undefined,
-  ): void => {
-    const key = keyText(storedKey);
+  const add = (kv: KeyValue, createdNow: bigint | undefined): void => {
+    const { value, createRevision } = kv;
+    const key = keyText(kv.key);
     if (createdNow === createRevision || admits?.(key, value) === false) return;
     const isDeleted = createdNow === undefined;
     if (isDeleted) bytes += value.length - (candidates.get(key)?.value?.length ?? 0);
@@ -57,15 +61,7 @@ export async function readCandidates(scope: Scope, choice: Choice, sources: Sour
           `undelete narrower prefixes with --rev ${choice.revision}, or use "quorate restore"`,
       );
     }
-    const inspected = inspectObject(key, value, scope);
-    candidates.set(key, {
-      key,
-      value: isDeleted ? new Uint8Array(value) : undefined,
-      modRevision,
-      lease,
-      facts: inspected?.facts,
-      pinnedUids: isDeleted && inspected !== undefined ? pinnedUids(value, inspected.object) : none,
-    });
+    candidates.set(key, candidateOf(kv, !isDeleted, scope));
   };
   for await (const kv of choice.history.read(range, choice.revision, { filter }))
     add(kv, await present.seek(keyText(kv.key)));
@@ -73,7 +69,29 @@ export async function readCandidates(scope: Scope, choice: Choice, sources: Sour
   await visitVersions(scope, choice.laterRevisions, sources, (kv) => add(kv, present.retained.get(keyText(kv.key))));
   const sorted = [...candidates.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
   const unrelated = unrelatedKeys(sorted, choice);
-  return sorted.map((candidate) => ({ ...candidate, isUnrelated: unrelated.has(candidate.key) }));
+  const isNamed = (key: string): boolean => scope.keys !== undefined || key === keyText(range.key);
+  return sorted.map((candidate) => {
+    const { key, lease } = candidate;
+    const mayBeReleased = lease !== 0n && !isNamed(key) && !choice.deletedTogether.has(key);
+    return { ...candidate, isUnrelated: unrelated.has(key), mayBeReleased };
+  });
+}
+
+export function candidateOf(kv: KeyValue, exists: boolean, scope: Scope): Candidate {
+  const key = keyText(kv.key);
+  const inspected = inspectObject(kv, scope);
+  const { facts, object = null } = inspected ?? {};
+  return {
+    key,
+    value: exists ? undefined : new Uint8Array(kv.value),
+    modRevision: kv.modRevision,
+    lease: kv.lease,
+    place: facts ?? placeOf(key, scope),
+    facts,
+    pinnedUids: exists || facts === undefined ? none : pinnedUids(facts.isEncrypted ? undefined : kv.value, object),
+    isUnrelated: false,
+    mayBeReleased: false,
+  };
 }
 
 /** Reads the create revisions of the cluster's keys in step with another sorted list. */

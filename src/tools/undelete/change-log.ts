@@ -64,7 +64,7 @@ export async function readChangeLog(history: History, scope: Scope, options: Log
   const versionOf = (key: string, kv: KeyValue): KeyVersion => ({
     key,
     created: kv.createRevision,
-    version: describeVersion(key, kv, scope),
+    version: describeVersion(kv, scope),
   });
   const reducer = new LogReducer(oldest);
   const changes = keyVersions(space);

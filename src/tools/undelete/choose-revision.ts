@@ -1,24 +1,30 @@
 /** Chooses the revision whose keys an undelete restores, and the history that can read it. */
-import type { SortSpace } from "../../offline/inspect/key-sorter.ts";
+import type { ClusterHistory } from "../history/cluster-history.ts";
 import { type Archive, type History, historyBefore } from "../history/history.ts";
+import type { Past } from "../history/past.ts";
 import { type ChangeLog, type Incarnation, joinChangeLogs, readChangeLog, type UnchangedKeys } from "./change-log.ts";
-import { type Deletion, type Deletions, findDeletions } from "./deletions.ts";
+import {
+  type Deletion,
+  deletionAt,
+  type Deletions,
+  findDeletions,
+  gapRevisionsMax,
+  lastDeletions,
+} from "./deletions.ts";
 import { keyVersions } from "./key-versions.ts";
 import { findLastValues, type LastValues } from "./last-values.ts";
 import { type Extent, findExtent, laterOwnedKeys } from "./later-deletions.ts";
 import type { Scope } from "../history/scope.ts";
 
-export interface Sources {
-  readonly cluster: History;
-  readonly archive: Archive | undefined;
-  readonly space: SortSpace;
-}
+export type Sources = Past & { readonly cluster: ClusterHistory };
 
 export interface Choice extends LastValues, Extent {
   readonly revision: bigint;
   readonly history: History;
   /** Why the keys or their values may not be those of the latest deletion. */
   readonly doubts: readonly string[];
+  /** The user gave the revision, and the changes from there to this one were not read. */
+  readonly unreadUntil?: bigint | undefined;
   /** Undefined if the user gave the revision. */
   readonly deletion: Deletion | undefined;
   /** The other deletions in the history that was searched, newest first. */
@@ -29,33 +35,27 @@ export interface Choice extends LastValues, Extent {
   readonly clusterScoped: readonly string[];
 }
 
-export interface GivenRevision {
-  readonly revision: bigint;
-  /** It is a revision of the archive. A restored cluster may have used the same number for another state. */
-  readonly isOfArchive: boolean;
-  /** The history that ends at the revision, if the caller has selected one. */
-  readonly history?: History | undefined;
-}
-
-/** @throws {Error} if neither the cluster nor the archive has the revision. */
-export async function givenRevision(scope: Scope, sources: Sources, given: GivenRevision): Promise<Choice> {
-  const { cluster, archive, space } = sources;
-  const { revision } = given;
-  const archived = given.history ?? (given.isOfArchive ? await archive?.historyUpTo(revision) : undefined);
-  const history = archived?.newest === revision ? archived : await historyAt(revision, sources);
+/** @param history - can read the revision. */
+export async function givenRevision(
+  scope: Scope,
+  sources: Sources,
+  revision: bigint,
+  history: History,
+): Promise<Choice> {
+  const { cluster, space } = sources;
   const isInCluster = revision >= cluster.oldest && revision <= cluster.newest;
   // An object may have been terminating since before the log, and after the revision.
   const unchanged = isInCluster ? undefined : keyVersions(space);
   const options = { space, oldest: isInCluster ? revision : cluster.oldest, unchanged };
   const log = await readChangeLog(cluster, scope, options).finally(() => unchanged?.close());
   currentNamespace(log, scope);
-  const doubt = `Changes between revisions ${revision} and ${cluster.oldest} were not read, so keys may have had later values.`;
   return {
     revision,
     history,
-    ...findLastValues(log, revision, undefined),
+    ...findLastValues(log, revision, undefined, scope),
     ...findExtent(log, undefined),
-    doubts: revision < cluster.oldest ? [doubt] : [],
+    doubts: [],
+    unreadUntil: revision < cluster.oldest ? cluster.oldest : undefined,
     deletion: undefined,
     others: [],
     laterOwned: [],
@@ -63,22 +63,35 @@ export async function givenRevision(scope: Scope, sources: Sources, given: Given
   };
 }
 
+export interface Wanted {
+  /** Selects the deletion that deleted a key at this revision. Default: the latest one, or each named key's. */
+  readonly deletedAt: bigint | undefined;
+  /** The named keys that do not exist. */
+  readonly absentKeys: readonly string[];
+}
+
 /**
- * The revision before the latest deletion in the scope. The choice ignores whether the keys exist again, so that a repeated
- * command selects the same deletion.
+ * The revision before a deletion in the scope. The choice ignores whether the keys exist again, so that a repeated command
+ * selects the same deletion.
  *
  * @throws {Error} with advice, if there is no such revision.
  */
-export async function chooseRevision(scope: Scope, sources: Sources): Promise<Choice> {
-  const { namespace } = scope;
-  const { archive } = sources;
-  const { log, found, deletion, unboundedAt } = await findLatestDeletion(scope, sources);
+export async function chooseRevision(scope: Scope, sources: Sources, wanted: Wanted): Promise<Choice> {
+  const { namespace, keys } = scope;
+  const { archive, cluster } = sources;
+  const { deletedAt, absentKeys } = wanted;
+  const search = await findDeletion(scope, sources, wanted);
+  const { log, found, deletion } = search;
   const compacted = `history before revision ${log.oldest} is ${absence(archive)}`;
   if (deletion === undefined) {
-    const what =
+    if (keys !== undefined && deletedAt === undefined && absentKeys.length === 0)
+      return givenRevision(scope, sources, cluster.newest, cluster);
+    const place =
       namespace === undefined ? "with this prefix" : `of namespace ${namespace.name} below ${scope.etcdPrefix}`;
+    const what = `${keys === undefined ? place : "with this name"}${deletedAt === undefined ? "" : ` at revision ${deletedAt}`}`;
     const gaps = log.gaps.map(({ first, last }) => `${first} to ${last}`).join(", ");
-    const reasons = [log.oldest > 1n ? compacted : [], gaps === "" ? [] : `the repository lacks revisions ${gaps}`];
+    const isSearched = log.oldest <= 1n || log.oldest < (deletedAt ?? 0n);
+    const reasons = [isSearched ? [] : compacted, gaps === "" ? [] : `the repository lacks revisions ${gaps}`];
     throw new Error([`found no deleted key ${what}`, ...reasons.flat()].join("; "));
   }
   if (deletion.start === "compacted") throw new Error(`the deletion began too early: ${compacted}`);
@@ -95,16 +108,26 @@ export async function chooseRevision(scope: Scope, sources: Sources): Promise<Ch
     );
   }
   const during = log.clusterScoped.filter((each) => each.revision >= deletion.began && each.revision <= deletion.ended);
-  const earlier = found.counted.filter((other) => other !== deletion).reverse();
+  const isLatest = deletedAt === undefined && keys === undefined;
+  const listed = keys !== undefined && deletedAt === undefined ? [] : [...found.counted, found.passedOver ?? []].flat();
+  // A selected deletion has the values that its keys had then.
+  const isLater = ({ created }: Incarnation): boolean => deletedAt !== undefined && created > deletion.ended;
+  const upToEnd = { ...log, incarnations: log.incarnations.filter((each) => !isLater(each)) };
+  const values = findLastValues(upToEnd, revision, deletion, scope);
+  const next = isLatest ? undefined : found.counted.find(({ began }) => began > deletion.ended);
   return {
     revision,
     history: await historyAt(revision, sources),
-    ...findLastValues(log, revision, deletion),
-    ...findExtent(log, deletion),
-    doubts: [...gapDoubts(deletion, found, log, unboundedAt), ...startDoubts(deletion, found, log, compacted)],
+    ...values,
+    superseded: new Set([...values.superseded, ...log.incarnations.filter(isLater).map(({ key }) => key)]),
+    ...findExtent(upToEnd, deletion, next),
+    doubts: [
+      ...gapDoubts(deletion, search, { isLatest, deletedAt }),
+      ...startDoubts(deletion, search, scope, isLatest, compacted),
+    ],
     deletion,
-    others: found.passedOver === undefined ? earlier : [found.passedOver, ...earlier],
-    laterOwned: laterOwnedKeys(log, deletion),
+    others: listed.filter((other) => other !== deletion).reverse(),
+    laterOwned: isLatest ? laterOwnedKeys(log, deletion) : [],
     clusterScoped: deletion.isNamespace ? during.map(({ key }) => key) : [],
   };
 }
@@ -117,23 +140,33 @@ interface Search {
   readonly unboundedAt: bigint;
 }
 
-async function findLatestDeletion(scope: Scope, { cluster, archive, space }: Sources): Promise<Search> {
+async function findDeletion(scope: Scope, { cluster, archive, space }: Sources, wanted: Wanted): Promise<Search> {
+  const { deletedAt, absentKeys } = wanted;
   const { namespace } = scope;
   /** The unchanged keys of `log`, then those of a join in progress. */
   const keys: UnchangedKeys[] = archive === undefined ? [] : [keyVersions(space)];
   try {
     let log = await readChangeLog(cluster, scope, { space, unchanged: keys.at(0) });
     const current = currentNamespace(log, scope);
-    const latestOf = ({ counted }: Deletions): Deletion | undefined => {
-      const mustBeNamespace = namespace !== undefined && current === undefined && log.oldest > 1n;
-      return mustBeNamespace ? counted.findLast(({ isNamespace }) => isNamespace) : counted.at(-1);
-    };
     let found = findDeletions(log, namespace?.key);
+    const select = (): Deletion | undefined => {
+      if (deletedAt !== undefined) return deletionAt(found, deletedAt);
+      if (scope.keys !== undefined) return lastDeletions(log);
+      const mustBeNamespace = namespace !== undefined && current === undefined && log.oldest > 1n;
+      return mustBeNamespace ? found.counted.findLast(({ isNamespace }) => isNamespace) : found.counted.at(-1);
+    };
+    const needsOlderHistory = (deletion: Deletion | undefined): boolean => {
+      if (deletion?.start === "compacted" || (deletion?.start === "uncertain" && scope.keys === undefined)) return true;
+      if (deletedAt !== undefined) return deletion === undefined && deletedAt <= log.oldest;
+      if (scope.keys === undefined) return deletion === undefined || !hasLastingKey(found);
+      const members = new Set(deletion?.members.map(({ key }) => key));
+      return absentKeys.some((key) => !members.has(key));
+    };
     let unboundedAt = 0n;
-    while (archive !== undefined && needsOlderHistory(latestOf(found), found)) {
+    while (archive !== undefined && needsOlderHistory(select())) {
       const older = await historyBefore(archive, log.oldest);
       if (older === undefined) break;
-      if (latestOf(found)?.start === "uncertain") unboundedAt = log.oldest;
+      if (select()?.start === "uncertain") unboundedAt = log.oldest;
       keys.push(keyVersions(space), keyVersions(space));
       const [ofNewer, ofOlder, ofBoth] = keys;
       const olderLog = await readChangeLog(older, scope, { space, unchanged: ofOlder });
@@ -141,7 +174,7 @@ async function findLatestDeletion(scope: Scope, { cluster, archive, space }: Sou
       for (const each of keys.splice(0, 2)) each.close();
       found = findDeletions(log, namespace?.key);
     }
-    return { log, found, deletion: latestOf(found), unboundedAt };
+    return { log, found, deletion: select(), unboundedAt };
   } finally {
     for (const each of keys) each.close();
   }
@@ -168,10 +201,15 @@ export function terminating(namespace: string): Error {
   );
 }
 
-function gapDoubts({ began }: Deletion, found: Deletions, { gaps }: ChangeLog, unboundedAt: bigint): string[] {
+function gapDoubts(
+  { began, ended }: Deletion,
+  { found, log, unboundedAt }: Search,
+  { isLatest, deletedAt }: { readonly isLatest: boolean; readonly deletedAt: bigint | undefined },
+): string[] {
   // The deletion of a lasting key would take precedence, however old it is.
-  const isRoutine = !hasLastingKey(found);
-  return gaps
+  const isRoutine = isLatest && !hasLastingKey(found);
+  return log.gaps
+    .filter(({ first }) => deletedAt === undefined || first <= ended + gapRevisionsMax)
     .filter(({ last }) => isRoutine || last >= began || last === unboundedAt)
     .map(({ first, last }) =>
       first === began
@@ -180,10 +218,17 @@ function gapDoubts({ began }: Deletion, found: Deletions, { gaps }: ChangeLog, u
     );
 }
 
-function startDoubts({ start }: Deletion, found: Deletions, { oldest }: ChangeLog, compacted: string): string[] {
-  if (start === "uncertain")
+function startDoubts(
+  { start }: Deletion,
+  search: Search,
+  { keys }: Scope,
+  isLatest: boolean,
+  compacted: string,
+): string[] {
+  const { oldest } = search.log;
+  if (start === "uncertain" && keys === undefined)
     return [`The deletion may have begun before revision ${oldest}, where the history begins.`];
-  if (oldest <= 1n || hasLastingKey(found)) return [];
+  if (!isLatest || oldest <= 1n || hasLastingKey(search.found)) return [];
   return [`The latest deletion removed only keys with a lease or an owner, and ${compacted}.`];
 }
 
@@ -191,23 +236,12 @@ function hasLastingKey({ counted }: Deletions): boolean {
   return counted.some(({ members }) => members.some(({ last }) => last.tenure === "lasting"));
 }
 
-function needsOlderHistory(deletion: Deletion | undefined, found: Deletions): boolean {
-  if (deletion === undefined) return true;
-  return deletion.start === "compacted" || deletion.start === "uncertain" || !hasLastingKey(found);
+/** The cluster's history takes precedence, even if the user has selected the backups of an earlier cluster. */
+export async function historyAt(revision: bigint, sources: Sources): Promise<History> {
+  return revision >= sources.cluster.oldest ? sources.cluster : sources.at(revision);
 }
 
-/** A history that contains the revision. It is readable until the archive is used again. */
-export async function historyAt(revision: bigint, { cluster, archive }: Sources): Promise<History> {
-  if (revision > cluster.newest)
-    throw new Error(`revision ${revision} is in the future; the cluster is at ${cluster.newest}`);
-  if (revision >= cluster.oldest) return cluster;
-  if (archive === undefined) {
-    throw new Error(
-      `revision ${revision} is compacted (history begins at ${cluster.oldest}); name a backup repository with --from`,
-    );
-  }
-  const history = await archive.historyUpTo(revision);
-  if (history?.newest === revision) return history;
-  const closest = history === undefined ? "" : `; the closest earlier one is ${history.newest}`;
-  throw new Error(`the repository does not contain revision ${revision}${closest}`);
+/** Like {@link historyAt}, but in a gap of the backup it ends earlier. */
+export async function historyUpTo(revision: bigint, { cluster, archive }: Sources): Promise<History | undefined> {
+  return revision >= cluster.oldest ? cluster : archive?.historyUpTo(revision);
 }

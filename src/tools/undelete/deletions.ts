@@ -31,6 +31,8 @@ export interface Deletions {
   readonly counted: readonly Deletion[];
   /** The latest deletion of keys that do not count, if it follows all others. */
   readonly passedOver: Deletion | undefined;
+  /** All deletions of keys that do not count, oldest first. */
+  readonly uncounted: readonly Deletion[];
 }
 
 /** More revisions than this between two deleted keys separate their deletions. */
@@ -66,7 +68,23 @@ export function findDeletions(log: ChangeLog, namespaceKey: string | undefined):
   const counted = [...group(rest.filter(counts), log, bulks), ...ofNamespaces].sort(byBeginning);
   const latestEnd = counted.at(-1)?.ended ?? 0n;
   const later = rest.filter((each) => !counts(each) && each.began > latestEnd);
-  return { counted, passedOver: group(later, log, bulks).at(-1) };
+  const uncounted = rest.filter((each) => !counts(each));
+  return { counted, passedOver: group(later, log, bulks).at(-1), uncounted: group(uncounted, log, bulks) };
+}
+
+/** The deletion that deleted a key at the revision, or began to. */
+export function deletionAt({ counted, uncounted }: Deletions, revision: bigint): Deletion | undefined {
+  const isAt = ({ mark, deleted }: Incarnation): boolean => mark?.revision === revision || deleted === revision;
+  return [...counted, ...uncounted].find(({ members }) => members.some(isAt));
+}
+
+/** The last deletion of each key, as one. */
+export function lastDeletions(log: ChangeLog): Deletion | undefined {
+  const keys = log.incarnations.flatMap((each) => deletedKey(each) ?? []);
+  const last = [...new Map(keys.map((each) => [each.incarnation.key, each])).values()].sort(byBeginning);
+  if (last.length === 0) return undefined;
+  const isCompacted = last.some(({ incarnation }) => incarnation.mark?.isExact === false);
+  return { ...summary(last), start: isCompacted ? "compacted" : "exact", isNamespace: false };
 }
 
 function deletedKey(incarnation: Incarnation): DeletedKey | undefined {

@@ -1,4 +1,5 @@
 /** Finds the keys whose value at the chosen revision is not the last one that they had. */
+import type { Scope } from "../history/scope.ts";
 import { type ChangeLog, type Incarnation, lastIncarnations } from "./change-log.ts";
 import type { Deletion } from "./deletions.ts";
 
@@ -15,14 +16,19 @@ export interface LastValues {
  * @param log - begins at or before `revision`, unless the user gave the revision.
  * @param deletion - undefined if the user gave the revision, and therefore asked for its values.
  */
-export function findLastValues(log: ChangeLog, revision: bigint, deletion: Deletion | undefined): LastValues {
+export function findLastValues(
+  log: ChangeLog,
+  revision: bigint,
+  deletion: Deletion | undefined,
+  { keys }: Pick<Scope, "keys">,
+): LastValues {
   const laterRevisions = new Map<string, bigint>();
   const superseded = new Set<string>();
   const unfinished: string[] = [];
   const existedThen = ({ created, deleted }: Incarnation): boolean =>
     created <= revision && (deleted === undefined || deleted > revision);
   // What controllers generate during a deletion replaces objects that are restored themselves.
-  const members = deletion?.members.filter(({ last }) => last.tenure !== "routine") ?? [];
+  const members = deletion?.members.filter(({ last }) => keys !== undefined || last.tenure !== "routine") ?? [];
   const wanted = new Set([...log.incarnations.filter(existedThen), ...members].map(({ key }) => key));
   for (const { key, created, changed, mark, deleted, last, isChangedAfterMark } of lastIncarnations(log).values()) {
     if (deleted === undefined) {

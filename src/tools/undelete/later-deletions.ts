@@ -13,11 +13,23 @@ export interface Extent {
   readonly deletedSeparately: ReadonlySet<string>;
   /** The separately deleted keys that were created after the deletion began. */
   readonly recreated: ReadonlySet<string>;
+  /** Keys whose last deletion was a request that deleted others too. */
+  readonly deletedTogether: ReadonlySet<string>;
 }
 
-/** @param deletion - undefined if the user gave the revision, and therefore asked for all its keys. */
-export function findExtent(log: ChangeLog, deletion: Deletion | undefined): Extent {
-  if (deletion === undefined) return { removed: new Set(), deletedSeparately: new Set(), recreated: new Set() };
+/**
+ * @param deletion - undefined if the user gave the revision, and therefore asked for all its keys.
+ * @param next - the deletion that follows it.
+ */
+export function findExtent(log: ChangeLog, deletion: Deletion | undefined, next?: Deletion): Extent {
+  const byRevision = Map.groupBy(log.incarnations, ({ deleted }) => deleted);
+  const deletedTogether = new Set(
+    [...lastIncarnations(log).values()].flatMap(({ key, deleted }) =>
+      deleted !== undefined && byRevision.get(deleted)!.length > 1 ? key : [],
+    ),
+  );
+  if (deletion === undefined)
+    return { removed: new Set(), deletedSeparately: new Set(), recreated: new Set(), deletedTogether };
   const members = new Set(deletion.members);
   const revisions = new Set(deletion.members.map(({ mark, deleted }) => mark?.revision ?? deleted));
   const nextWrite = log.writes.find((revision) => revision > deletion.ended) ?? log.newest + 1n;
@@ -25,7 +37,8 @@ export function findExtent(log: ChangeLog, deletion: Deletion | undefined): Exte
     const began = incarnation.mark?.revision ?? incarnation.deleted;
     if (members.has(incarnation)) return true;
     if (began === undefined || began < deletion.began) return false;
-    const isInSeries = began < nextWrite && began - deletion.ended <= gapRevisionsMax;
+    const isInSeries =
+      began < nextWrite && began < (next?.began ?? Infinity) && began - deletion.ended <= gapRevisionsMax;
     return revisions.has(began) || (isInSeries && incarnation.last.tenure !== "routine");
   };
   const separate = [...lastIncarnations(log).values()].filter((each) => each.deleted !== undefined && !isRemoved(each));
@@ -33,6 +46,7 @@ export function findExtent(log: ChangeLog, deletion: Deletion | undefined): Exte
     removed: new Set(log.incarnations.filter(isRemoved).map(({ key }) => key)),
     deletedSeparately: new Set(separate.map(({ key }) => key)),
     recreated: new Set(separate.flatMap(({ key, created }) => (created > deletion.began ? key : []))),
+    deletedTogether,
   };
 }
 

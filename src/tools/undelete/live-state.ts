@@ -3,10 +3,11 @@ import type { Client } from "../../client/tools/client.ts";
 import { methods } from "../../client/methods.ts";
 import type { KeyValue } from "../../wire/gen/mvccpb/kv.ts";
 import { type History } from "../history/history.ts";
-import { isOfOtherServer, type Layout, placeOf } from "../kubernetes/layout.ts";
+import { isOfOtherServer, placeOf } from "../kubernetes/layout.ts";
+import { type ApiServers, type DeletedObjects, readApiServers } from "./api-servers.ts";
 import { type Bitmap, decodeBitmap } from "./allocation-bitmap.ts";
 import type { Candidate } from "./candidates.ts";
-import { inspectObject, isDisposable, type ObjectFacts } from "./object-facts.ts";
+import { inspectObject, isDisposable, type ObjectFacts, type Reading } from "./object-facts.ts";
 import { keyText, objectsRange } from "../history/scope.ts";
 import { uidsIn } from "./uids.ts";
 
@@ -24,22 +25,25 @@ export class LiveState {
   readonly etcdPrefix: string;
   /** The revision at which the state was read. */
   readonly revision: bigint;
-  readonly #layout: Layout;
+  readonly servers: ApiServers;
+  readonly reading: Reading;
   readonly #candidateUids: ReadonlySet<string | undefined>;
 
-  constructor(candidates: readonly Candidate[], layout: Layout, revision: bigint) {
+  constructor(candidates: readonly Candidate[], reading: Reading, revision: bigint, servers: ApiServers) {
     this.revision = revision;
-    this.etcdPrefix = layout.etcdPrefix;
-    this.#layout = layout;
+    this.etcdPrefix = reading.etcdPrefix;
+    this.reading = reading;
+    this.servers = servers;
     this.#candidateUids = new Set(candidates.map(({ facts }) => facts?.uid));
   }
 
-  add({ key: bytes, value, createRevision }: Pick<KeyValue, "key" | "value" | "createRevision">): void {
-    const key = keyText(bytes);
-    const location = placeOf(key, this.#layout);
+  add(kv: Pick<KeyValue, "key" | "value" | "createRevision" | "modRevision">): void {
+    const { value, createRevision } = kv;
+    const key = keyText(kv.key);
+    const location = placeOf(key, this.reading);
     if (location?.resource === "ranges") this.bitmaps.set(location.name, decodeBitmap(value));
     if (location?.resource === "namespaces") this.namespaces.set(location.name, createRevision);
-    const facts = inspectObject(key, value, this.#layout)?.facts;
+    const facts = inspectObject(kv, this.reading)?.facts;
     this.objects.set(key, facts);
     if (facts === undefined) return;
     for (const uid of uidsIn(value)) if (this.#candidateUids.has(uid)) this.referencedUids.add(uid);
@@ -47,11 +51,12 @@ export class LiveState {
 }
 
 export async function readLiveState(
-  candidates: readonly Candidate[],
-  layout: Layout,
+  objects: DeletedObjects,
+  reading: Reading,
   { client, cluster, timeoutMs }: { readonly client: Client; readonly cluster: History; readonly timeoutMs: number },
 ): Promise<LiveState> {
-  const live = new LiveState(candidates, layout, cluster.newest);
+  const { candidates } = objects;
+  const live = new LiveState(candidates, reading, cluster.newest, await readApiServers(cluster, reading, objects));
   const deleted = candidates.filter(({ value, facts }) => value !== undefined && !(facts && isDisposable(facts)));
   for (const ID of new Set(deleted.map(({ lease }) => lease))) {
     if (ID !== 0n && (await client.call(methods.leaseTimeToLive, { ID }, { timeoutMs })).TTL > 0n) live.leases.add(ID);
@@ -60,14 +65,14 @@ export async function readLiveState(
   if (namespaces.size === 0) return live;
   const ownerNames = new Set(deleted.flatMap(({ facts }) => facts?.owners.map(({ name }) => name) ?? []));
   const filter = (key: Uint8Array): boolean => {
-    const location = placeOf(keyText(key), layout);
+    const location = placeOf(keyText(key), reading);
     if (location === undefined) return false;
     if (isOfOtherServer(location))
       return ownerNames.has(location.name) || (location.namespace !== "" && namespaces.has(location.namespace));
     if (isDisposable(location)) return location.resource === "ranges";
     return location.namespace === "" || location.resource === "services/specs" || namespaces.has(location.namespace);
   };
-  for await (const kv of cluster.read(objectsRange(layout), cluster.newest, {
+  for await (const kv of cluster.read(objectsRange(reading), cluster.newest, {
     filter,
   })) {
     live.add(kv);

@@ -1,8 +1,15 @@
 /** The few properties of a stored Kubernetes object that an undelete depends on. */
-import { decodeValue } from "../kubernetes/decode.ts";
+import type { KeyValue } from "../../wire/gen/mvccpb/kv.ts";
+import { keyText, type Scope } from "../history/scope.ts";
+import { decodeStored } from "../kubernetes/decode.ts";
 import { arrayAt, fieldAt, type Json, stringAt } from "../kubernetes/json.ts";
-import { type Layout, locateObject } from "../kubernetes/layout.ts";
+import { isOfOtherServer, type Layout, locateObject } from "../kubernetes/layout.ts";
 import type { RegistryKey } from "../kubernetes/registry-key.ts";
+import { definitionsPath } from "../kubernetes/resources.ts";
+import { type Address, addressesOf, calledServicesOf, deviceClaimsOf, podCidrsOf } from "./requirements.ts";
+import { type Definition, definitionOf, type StoredForm, storedFormOf, unencrypted } from "./stored-form.ts";
+
+export type Reading = Layout & Pick<Scope, "decryptor">;
 
 export interface OwnerReference {
   readonly group: string;
@@ -11,16 +18,17 @@ export interface OwnerReference {
   readonly uid: string;
 }
 
-export interface Address {
-  readonly kind: "cluster IP" | "node port";
-  readonly value: string;
-}
-
-export const addressText = ({ kind, value }: Address): string => `${kind} ${value}`;
-
-/** For an encrypted object, only the fields derived from its key are set; the others are empty. */
+/** For an opaque object, only the fields derived from its key are set; the others are empty. */
 export interface ObjectFacts extends RegistryKey, OwnerReference {
+  /** The revision that wrote the value. */
+  readonly revision: bigint;
+  readonly form: StoredForm;
+  /** Its bytes cannot be changed. */
   readonly isEncrypted: boolean;
+  /** It is encrypted, and was not decrypted. */
+  readonly isOpaque: boolean;
+  /** The field manager that last wrote more than its status, and when. */
+  readonly lastWrite: { readonly manager: string; readonly time: string } | undefined;
   readonly created: string;
   /** It has a `deletionTimestamp`. */
   readonly isTerminating: boolean;
@@ -28,6 +36,12 @@ export interface ObjectFacts extends RegistryKey, OwnerReference {
   readonly owners: readonly OwnerReference[];
   /** A Service's cluster IPs and node ports. */
   readonly addresses: readonly Address[];
+  readonly podCidrs: readonly string[];
+  readonly calledServices: readonly string[];
+  readonly deviceClaims: readonly string[];
+  /** A ResourceClaim with devices, or a VolumeAttachment that is attached. Nothing checks that status again. */
+  readonly isAllocated: boolean;
+  readonly definition: Definition | undefined;
   /** The volume of a PersistentVolumeClaim. */
   readonly volumeName: string;
   /** The claim of a PersistentVolume. */
@@ -50,37 +64,75 @@ export const generatedResources: readonly string[] = [
   "pods",
 ];
 
+const workloads = new Set([
+  "deployments",
+  "replicasets",
+  "statefulsets",
+  "daemonsets",
+  "cronjobs",
+  "jobs",
+  "controllers",
+]);
+
+export const isCustom = (place: RegistryKey): boolean =>
+  !isOfOtherServer(place) && place.resource.includes(".") && !/^api\w+\.k8s\.io\//.test(place.resource);
+
+/** Whether objects of the resource usually own others. */
+export const mayOwn = (place: RegistryKey): boolean =>
+  workloads.has(place.resource) || isCustom(place) || isOfOtherServer(place);
+
+/** The path of a custom resource's definition below the `--etcd-prefix`. */
+export const definitionPath = ({ resource }: RegistryKey): string =>
+  `${definitionsPath}/${resource.split("/").reverse().join(".")}`;
+
+/** The resource that a definition defines. */
+export const instancesPath = ({ name }: RegistryKey): string => name.replace(/^([^.]*)\.(.*)$/, "$2/$1");
+
 export function isDisposable({ resource }: RegistryKey): boolean {
   return resource === "events" || allocations.has(resource);
 }
 
+const none: readonly never[] = [];
+
 /** @returns undefined unless both key and value are those of a Kubernetes object. */
 export function inspectObject(
-  key: string,
-  value: Uint8Array,
-  layout: Layout,
+  kv: Pick<KeyValue, "key" | "value" | "modRevision">,
+  reading: Reading,
 ): { readonly facts: ObjectFacts; readonly object: Json } | undefined {
-  const location = locateObject(key, value, layout);
+  const location = locateObject(keyText(kv.key), kv.value, reading);
   if (location === undefined) return undefined;
-  const decoded = decodeValue(value);
+  const { resource } = location;
+  const decoded = decodeStored(kv, reading.decryptor);
   const object = "object" in decoded ? decoded.object : null;
-  const isEncrypted = decoded.format === "encrypted";
-  if (!isEncrypted && stringAt(object, "kind") === "") return undefined;
+  const form = storedFormOf(decoded);
+  const isOpaque = decoded.format === "encrypted";
+  if (!isOpaque && form.kind === "") return undefined;
   const [metadata, spec] = [fieldAt(object, "metadata"), fieldAt(object, "spec")];
   const facts: ObjectFacts = {
     ...reference(object),
     ...location,
     uid: stringAt(metadata, "uid"),
-    isEncrypted,
+    revision: kv.modRevision,
+    form,
+    isEncrypted: form.encryption !== unencrypted,
+    isOpaque,
+    lastWrite: lastWriteOf(metadata),
     created: stringAt(metadata, "creationTimestamp"),
     isTerminating: stringAt(metadata, "deletionTimestamp") !== "",
     hasStatus: fieldAt(object, "status") !== undefined,
     owners: arrayAt(metadata, "ownerReferences").map(reference),
-    addresses: location.resource === "services/specs" ? addressesOf(spec) : [],
+    addresses: resource === "services/specs" ? addressesOf(spec) : none,
+    podCidrs: resource === "minions" ? podCidrsOf(spec) : none,
+    calledServices: location.namespace === "" ? calledServicesOf(resource, object) : none,
+    deviceClaims: resource === "pods" ? deviceClaimsOf(object) : none,
+    isAllocated:
+      (resource === "resourceclaims" && (fieldAt(object, "status", "allocation") ?? null) !== null) ||
+      (resource === "volumeattachments" && fieldAt(object, "status", "attached") === true),
+    definition: resource === definitionsPath ? definitionOf(object) : undefined,
     volumeName: stringAt(spec, "volumeName"),
     claimUid: stringAt(spec, "claimRef", "uid"),
     isReclaimed: ["Delete", "Recycle"].includes(stringAt(spec, "persistentVolumeReclaimPolicy")),
-    account: location.resource === "secrets" ? accountOf(object) : undefined,
+    account: resource === "secrets" ? accountOf(object) : undefined,
   };
   return { facts, object };
 }
@@ -98,22 +150,10 @@ function accountOf(secret: Json): ObjectFacts["account"] {
   return { name, uid };
 }
 
-function addressesOf(spec: Json | undefined): Address[] {
-  const ips = [fieldAt(spec, "clusterIP"), ...arrayAt(spec, "clusterIPs")];
-  const ports = [
-    fieldAt(spec, "healthCheckNodePort"),
-    ...arrayAt(spec, "ports").map((port) => fieldAt(port, "nodePort")),
-  ];
-  const addresses = (kind: Address["kind"], values: readonly unknown[]): Address[] =>
-    [...new Set(values)].map((value) => ({ kind, value: String(value) }));
-  return [
-    ...addresses(
-      "cluster IP",
-      ips.filter((ip) => typeof ip === "string" && ip !== "" && ip !== "None"),
-    ),
-    ...addresses(
-      "node port",
-      ports.filter((port) => Number.isSafeInteger(port) && Number(port) > 0),
-    ),
-  ];
+function lastWriteOf(metadata: Json | undefined): ObjectFacts["lastWrite"] {
+  const entries = arrayAt(metadata, "managedFields").filter((entry) => stringAt(entry, "subresource") !== "status");
+  const writes = entries.map((entry) => ({ manager: stringAt(entry, "manager"), time: stringAt(entry, "time") }));
+  const [last, previous] = writes.sort((a, b) => (a.time < b.time ? 1 : -1));
+  // Times have whole seconds, so two managers with the same one have no order.
+  return writes.length === 0 || last.time === "" || last.time === previous?.time ? undefined : last;
 }

@@ -8,7 +8,9 @@ export type Owner =
   /** It exists. Its UID differs from the reference's if it was recreated, or restored by an earlier run. */
   | { readonly state: "live"; readonly uid: string }
   | { readonly state: "restored"; readonly candidate: Candidate }
-  | { readonly state: "gone" | "recreated" };
+  /** `candidate`: the owner, if it was selected and is skipped. */
+  | { readonly state: "gone"; readonly candidate: Candidate | undefined }
+  | { readonly state: "recreated" };
 
 const identity = (namespace: string, { group, kind, name }: OwnerReference): string =>
   `${namespace}/${group}/${kind}/${name}`;
@@ -50,6 +52,7 @@ export class Owners {
     if (encryptedCandidate !== undefined && this.#restored.has(encryptedCandidate)) {
       return { state: "restored", candidate: encryptedCandidate };
     }
-    return find(this.#live, encrypted) === undefined ? { state: "gone" } : { state: "live", uid: reference.uid };
+    if (find(this.#live, encrypted) !== undefined) return { state: "live", uid: reference.uid };
+    return { state: "gone", candidate: wasOwner ? candidate : undefined };
   }
 }

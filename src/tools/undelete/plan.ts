@@ -1,8 +1,10 @@
 /** Decides which deleted keys are restored, and with which UIDs. A pure function of the past and the present state. */
 import type { Candidate } from "./candidates.ts";
 import type { LiveState } from "./live-state.ts";
-import { addressText, allocations, type ObjectFacts } from "./object-facts.ts";
-import { Owners } from "./owners.ts";
+import { allocations, definitionPath, generatedResources, isCustom, type ObjectFacts } from "./object-facts.ts";
+import { type Owner, Owners } from "./owners.ts";
+import { type Doubt, judgeReadability, type Unreadable } from "./readability.ts";
+import { addressText } from "./requirements.ts";
 import { isUuid, newUid } from "./uids.ts";
 
 export interface PlanOptions {
@@ -20,11 +22,16 @@ export type SkipReason =
   | "event"
   | "allocation"
   | "deleted-later"
+  | "released"
   | "too-large"
   | "lease-expired"
   | "terminating"
   | "namespace-terminating"
   | "address-taken"
+  | "allocated"
+  | "service-gone"
+  | "prerequisite-skipped"
+  | Unreadable
   | "claim-gone"
   | "service-account-gone"
   | "owner-gone"
@@ -34,12 +41,22 @@ export interface Skipped {
   readonly candidate: Candidate;
   readonly reason: SkipReason;
   readonly detail?: string;
+  /** False if nothing is lacking without it: the key exists, is not wanted, or is replaced by Kubernetes. */
+  readonly isMissing: boolean;
+}
+
+export interface Doubtful {
+  readonly candidate: Candidate;
+  readonly doubt: Doubt;
+  readonly detail: string;
 }
 
 export interface Plan {
   /** In key order. */
   readonly restored: readonly Candidate[];
   readonly skipped: readonly Skipped[];
+  /** Restored objects that the API servers may be unable to read. */
+  readonly doubtful: readonly Doubtful[];
   /** For each restored dependent, its owners among the restored objects. */
   readonly owners: ReadonlyMap<Candidate, readonly Candidate[]>;
   /** Old UID → the UID that is written in its place. */
@@ -48,22 +65,24 @@ export interface Plan {
   readonly keptOwners: readonly Candidate[];
 }
 
-type Obstacle = Omit<Skipped, "candidate">;
+type Obstacle = Pick<Skipped, "reason" | "detail"> & Partial<Pick<Skipped, "isMissing">>;
+
+const harmless: ReadonlySet<SkipReason> = new Set(["exists", "event", "allocation", "deleted-later", "terminating"]);
 
 export function makePlan(candidates: readonly Candidate[], live: LiveState, options: PlanOptions): Plan {
   const restored = new Set(candidates);
-  const skipped: Skipped[] = [];
+  const skipped = new Map<Candidate, Skipped>();
   const skipWhere = (obstacleOf: (candidate: Candidate) => Obstacle | undefined): boolean => {
     const before = restored.size;
     for (const candidate of restored) {
       const obstacle = obstacleOf(candidate);
-      if (obstacle !== undefined && restored.delete(candidate)) skipped.push({ candidate, ...obstacle });
+      if (obstacle !== undefined && restored.delete(candidate))
+        skipped.set(candidate, { candidate, isMissing: !harmless.has(obstacle.reason), ...obstacle });
     }
     return restored.size < before;
   };
   const addresses = new Map<string, ObjectFacts>();
-  for (const facts of live.objects.values())
-    for (const address of facts?.addresses ?? []) addresses.set(addressText(address), facts!);
+  for (const facts of live.objects.values()) for (const address of heldAddresses(facts)) addresses.set(address, facts!);
   const resolver = new Owners(candidates, restored, live);
   const byKey = new Map(candidates.map((candidate) => [candidate.key, candidate]));
   const restoredOrLive = (path: string): ObjectFacts | undefined => {
@@ -72,9 +91,26 @@ export function makePlan(candidates: readonly Candidate[], live: LiveState, opti
     return candidate !== undefined && restored.has(candidate) ? candidate.facts : live.objects.get(key);
   };
 
-  skipWhere((candidate) => keyObstacle(candidate, live, options) ?? claimAddresses(candidate, addresses));
-  // Skipping an owner leaves its dependents without one.
-  while (skipWhere((candidate) => ownerObstacle(candidate, resolver) ?? tokenObstacle(candidate, restoredOrLive)));
+  const skippedAt = (path: string): Skipped | undefined => skipped.get(byKey.get(`${live.etcdPrefix}/${path}`)!);
+  const evidence = {
+    servers: live.servers,
+    decryptor: live.reading.decryptor,
+    definitionFor(facts: ObjectFacts): ObjectFacts | undefined {
+      const definition = restoredOrLive(definitionPath(facts));
+      return definition?.isTerminating === true ? undefined : definition;
+    },
+  };
+
+  skipWhere((candidate) => keyObstacle(candidate, live, options));
+  skipWhere((candidate) => judgeReadability(candidate, evidence).find((verdict) => "reason" in verdict));
+  skipWhere((candidate) => claimAddresses(candidate, addresses));
+  // Skipping an object may leave others without their owner, or without something else that they need.
+  const dependencyObstacle = (candidate: Candidate): Obstacle | undefined =>
+    prerequisiteObstacle(candidate, skippedAt) ??
+    ownerObstacle(candidate, resolver, skipped) ??
+    serviceObstacle(candidate, restoredOrLive) ??
+    tokenObstacle(candidate, restoredOrLive);
+  while (skipWhere(dependencyObstacle));
   const claims = new Set([...live.objects.values(), ...[...restored].map(({ facts }) => facts)].map((it) => it?.uid));
   skipWhere(({ facts }) =>
     facts?.isReclaimed === true && facts.claimUid !== "" && !claims.has(facts.claimUid)
@@ -98,11 +134,14 @@ export function makePlan(candidates: readonly Candidate[], live: LiveState, opti
       uids.set(owner.facts.uid, newUid(owner.facts.uid, options.salt));
     else keptOwners.push(owner);
   }
-  return { restored: [...restored], skipped, owners, uids, keptOwners };
+  const doubtful = [...restored].flatMap((candidate) =>
+    judgeReadability(candidate, evidence).flatMap((verdict) => ("doubt" in verdict ? { candidate, ...verdict } : [])),
+  );
+  return { restored: [...restored], skipped: [...skipped.values()], doubtful, owners, uids, keptOwners };
 }
 
 function keyObstacle(
-  { key, value, lease, facts, isUnrelated }: Candidate,
+  { key, value, lease, facts, isUnrelated, mayBeReleased }: Candidate,
   live: LiveState,
   options: PlanOptions,
 ): Obstacle | undefined {
@@ -112,31 +151,71 @@ function keyObstacle(
   if (isUnrelated && facts?.isTerminating !== true) return { reason: "deleted-later" };
   if (options.oversized?.has(key) === true) return { reason: "too-large" };
   if (lease !== 0n && !live.leases.has(lease) && !options.detachLeases) return { reason: "lease-expired" };
+  // The holder of a lock or an election knows its key by the create revision, which a restored key does not have.
+  const isLock = lease !== 0n && key.endsWith(`/${lease.toString(16)}`);
+  if (isLock || (mayBeReleased && live.leases.has(lease))) return { reason: "released" };
   if (facts === undefined) return undefined;
   if (facts.isTerminating) return { reason: "terminating" };
+  if (facts.isAllocated) return { reason: "allocated" };
   const namespace = live.objects.get(`${live.etcdPrefix}/namespaces/${facts.namespace}`);
   return namespace?.isTerminating === true ? { reason: "namespace-terminating" } : undefined;
+}
+
+function heldAddresses(facts: ObjectFacts | undefined): string[] {
+  return [...(facts?.addresses.map(addressText) ?? []), ...(facts?.podCidrs.map((cidr) => `Pod CIDR ${cidr}`) ?? [])];
 }
 
 /** Two restored Services can have the same address, if their values are from different revisions. */
 function claimAddresses({ facts }: Candidate, taken: Map<string, ObjectFacts>): Obstacle | undefined {
   if (facts === undefined) return undefined;
-  const addresses = facts.addresses.map(addressText);
+  const addresses = heldAddresses(facts);
   const details = addresses.flatMap((address) => {
     const holder = taken.get(address);
-    return holder === undefined ? [] : `${address} belongs to ${holder.namespace}/${holder.name}`;
+    return holder === undefined
+      ? []
+      : `${address} belongs to ${holder.namespace && `${holder.namespace}/`}${holder.name}`;
   });
   if (details.length > 0) return { reason: "address-taken", detail: details.join(", ") };
   for (const address of addresses) taken.set(address, facts);
   return undefined;
 }
 
-function ownerObstacle(candidate: Candidate, resolver: Owners): Obstacle | undefined {
+function prerequisiteObstacle(
+  { facts }: Candidate,
+  skippedAt: (path: string) => Skipped | undefined,
+): Obstacle | undefined {
+  if (facts === undefined) return undefined;
+  const paths = [
+    `namespaces/${facts.namespace}`,
+    ...(isCustom(facts) ? [definitionPath(facts)] : []),
+    ...facts.deviceClaims.map((name) => `resourceclaims/${facts.namespace}/${name}`),
+  ];
+  const missing = paths.map(skippedAt).find((each) => each?.isMissing === true);
+  return missing && { reason: "prerequisite-skipped", detail: missing.candidate.key };
+}
+
+function ownerObstacle(
+  candidate: Candidate,
+  resolver: Owners,
+  skipped: ReadonlyMap<Candidate, Skipped>,
+): Obstacle | undefined {
   const references = candidate.facts?.owners ?? [];
-  const states = references.map((reference) => resolver.resolve(candidate, reference).state);
-  if (states.length === 0 || states.includes("live") || states.includes("restored")) return undefined;
+  const owners = references.map((reference) => resolver.resolve(candidate, reference));
+  if (owners.length === 0 || owners.some(({ state }) => state === "live" || state === "restored")) return undefined;
   const detail = references.map(({ kind, name }) => `${kind} ${name}`).join(", ");
-  return { reason: states.includes("recreated") ? "owner-recreated" : "owner-gone", detail };
+  if (owners.some(({ state }) => state === "recreated"))
+    return { reason: "owner-recreated", detail, isMissing: !generatedResources.includes(candidate.facts!.resource) };
+  const isWanted = (owner: Owner): boolean =>
+    owner.state !== "gone" || owner.candidate === undefined || skipped.get(owner.candidate)?.isMissing !== false;
+  return { reason: "owner-gone", detail, isMissing: owners.some(isWanted) };
+}
+
+function serviceObstacle(
+  { facts }: Candidate,
+  objectAt: (path: string) => ObjectFacts | undefined,
+): Obstacle | undefined {
+  const absent = facts?.calledServices.find((service) => objectAt(`services/specs/${service}`) === undefined);
+  return absent === undefined ? undefined : { reason: "service-gone", detail: `Service ${absent}` };
 }
 
 /** The token controller deletes a token Secret unless a ServiceAccount has the name and the UID in its annotations. */
@@ -147,8 +226,7 @@ function tokenObstacle(
   if (facts?.account === undefined) return undefined;
   const wanted = facts.account;
   const account = objectAt(`serviceaccounts/${facts.namespace}/${wanted.name}`);
-  if (account !== undefined && (account.isEncrypted || wanted.uid === "" || wanted.uid === account.uid))
-    return undefined;
+  if (account !== undefined && (account.isOpaque || wanted.uid === "" || wanted.uid === account.uid)) return undefined;
   const state = account === undefined ? "does not exist" : "was recreated";
   return { reason: "service-account-gone", detail: `ServiceAccount ${wanted.name} ${state}` };
 }

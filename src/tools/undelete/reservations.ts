@@ -9,7 +9,7 @@ import { prefixRange } from "../history/history.ts";
 import { bitmapNames, maskOf } from "./allocation-bitmap.ts";
 import type { Candidate } from "./candidates.ts";
 import type { LiveState } from "./live-state.ts";
-import { type Address, addressText } from "./object-facts.ts";
+import { type Address, addressText } from "./requirements.ts";
 import { keyBytes, keyText } from "../history/scope.ts";
 
 export interface Reservation {

@@ -36,8 +36,13 @@ export function uidsIn(value: Uint8Array): string[] {
   return expanded(value).match(uids) ?? [];
 }
 
-/** The UIDs that also occur outside the reference fields, as in a name or in a user's data, and therefore must not change. */
-export function pinnedUids(value: Uint8Array, object: Json): Set<string> {
+/**
+ * The UIDs that also occur outside the reference fields, as in a name or in a user's data, and therefore must not change.
+ *
+ * @param value - undefined if it is encrypted, so that none of its UIDs can change.
+ */
+export function pinnedUids(value: Uint8Array | undefined, object: Json): Set<string> {
+  if (value === undefined) return new Set(jsonText(object).match(uids));
   const counts = new Map<string, number>();
   for (const uid of uidsIn(value)) counts.set(uid, (counts.get(uid) ?? 0) + 1);
   const references = jsonText([...referenceFields, lastApplied].map((path) => fieldAt(object, ...path) ?? null));

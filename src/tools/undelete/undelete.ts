@@ -1,30 +1,14 @@
-/** The steps of an undelete: select the keys, plan, and write. */
+/** The steps of an undelete: plan, and write. `selection.ts` has the step before them. */
 import type { Client } from "../../client/tools/client.ts";
 import { ClusterHistory } from "../history/cluster-history.ts";
-import { needsControllerRestart, type Warning, warningsOf } from "./advice.ts";
+import { incompleteCodes, needsControllerRestart, type Warning, warningsOf } from "./advice.ts";
 import { type Batches, makeBatches } from "./batches.ts";
-import { type Candidate, readCandidates } from "./candidates.ts";
-import {
-  type Choice,
-  chooseRevision,
-  type GivenRevision,
-  givenRevision,
-  type Sources,
-  terminating,
-} from "./choose-revision.ts";
+import type { Candidate } from "./candidates.ts";
+import { terminating } from "./choose-revision.ts";
 import { type LiveState, readLiveState } from "./live-state.ts";
 import { makePlan, type Plan, type Skipped } from "./plan.ts";
-import type { Scope } from "../history/scope.ts";
+import type { Selection } from "./selection.ts";
 import { type WriteOptions, Writer } from "./write.ts";
-
-export interface Selection {
-  readonly scope: Scope;
-  readonly choice: Choice;
-  readonly isFromRepository: boolean;
-  readonly candidates: readonly Candidate[];
-  /** Identifies the state of the cluster. */
-  readonly salt: string;
-}
 
 export interface Proposal extends Selection {
   readonly plan: Plan;
@@ -44,36 +28,17 @@ export interface Outcome {
 
 export type UndeleteOptions = Omit<WriteOptions, "salt">;
 
-/** @param given - undefined selects the latest deletion. @throws {Error} with advice. */
-export async function selectKeys(
-  scope: Scope,
-  sources: Sources & { readonly cluster: ClusterHistory },
-  given: GivenRevision | undefined,
-): Promise<Selection> {
-  const { cluster, archive } = sources;
-  const choice = await (given === undefined ? chooseRevision(scope, sources) : givenRevision(scope, sources, given));
-  const candidates = await readCandidates(scope, choice, sources);
-  return {
-    scope,
-    choice: { ...choice, doubts: [...choice.doubts, ...(archive?.doubts ?? [])] },
-    isFromRepository: choice.history !== cluster,
-    candidates,
-    salt: `${cluster.clusterId}/${cluster.newest}`,
-  };
-}
-
 /** Changes nothing. @throws {Error} if the namespace is terminating, or was at the chosen revision. */
 export async function propose(client: Client, selection: Selection, options: UndeleteOptions): Promise<Proposal> {
-  const { scope, choice, candidates, salt } = selection;
   const live = await readLive(client, selection, options);
   checkNamespace(selection, live);
-  const plan = makePlan(candidates, live, { ...options, salt });
+  const plan = makePlan(selection.candidates, live, writeOptions(selection, options));
   return {
     ...selection,
     plan,
     batches: makeBatches(plan, options.limits),
-    warnings: warningsOf(plan, live, choice),
-    needsRestart: needsControllerRestart(plan, scope),
+    warnings: warningsOf(plan, live, selection),
+    needsRestart: needsControllerRestart(plan, selection),
     live,
   };
 }
@@ -86,7 +51,7 @@ export async function carryOut(
   { isStale, onWritten }: { readonly isStale: boolean; readonly onWritten?: (keys: number) => void },
 ): Promise<Outcome> {
   const live = isStale ? await readLive(client, proposal, options) : proposal.live;
-  const writer = new Writer(client, live, { ...options, salt: proposal.salt }, onWritten);
+  const writer = new Writer(client, live, writeOptions(proposal, options), onWritten);
   const planned = new Set(proposal.plan.restored);
   // Existing keys are included because they identify the owners that an earlier run restored.
   const confirmed = proposal.candidates.filter(
@@ -100,10 +65,28 @@ export async function carryOut(
   }
 }
 
+/** The selected keys that the plan or its outcome leaves absent. */
+export function missingKeys({ plan, scope }: Proposal, outcome: Outcome | undefined): Skipped[] {
+  const isNamed = ({ candidate, reason }: Skipped): boolean =>
+    reason !== "exists" && scope.keys?.has(candidate.key) === true;
+  return [...plan.skipped, ...(outcome?.skipped ?? [])].filter((each) => each.isMissing || isNamed(each));
+}
+
+/** Whether everything that was selected is back, or would be. @param outcome - undefined if nothing was written. */
+export function isComplete(proposal: Proposal, outcome: Outcome | undefined): boolean {
+  const isInDoubt = proposal.warnings.some(({ code }) => incompleteCodes.has(code));
+  return outcome?.failure === undefined && !isInDoubt && missingKeys(proposal, outcome).length === 0;
+}
+
+/** A dependent that is restored later still has its owner's old UID. */
+function writeOptions({ salt, omitted, unknownDependents }: Selection, options: UndeleteOptions): WriteOptions {
+  return { ...options, salt, keepUids: options.keepUids || omitted.length + unknownDependents.length > 0 };
+}
+
 async function readLive(client: Client, selection: Selection, { timeoutMs }: UndeleteOptions): Promise<LiveState> {
-  const { scope, candidates } = selection;
+  const { scope, candidates, choice, processes } = selection;
   const cluster = await ClusterHistory.open(client, scope.range.key, timeoutMs);
-  return readLiveState(candidates, scope, { client, cluster, timeoutMs });
+  return readLiveState({ candidates, revision: choice.revision, processes }, scope, { client, cluster, timeoutMs });
 }
 
 function checkNamespace({ scope: { namespace }, choice, candidates }: Selection, live: LiveState): void {

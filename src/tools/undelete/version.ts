@@ -2,8 +2,7 @@
 import { createHash } from "node:crypto";
 import type { KeyValue } from "../../wire/gen/mvccpb/kv.ts";
 import { fieldAt, isObject, type Json, jsonText } from "../kubernetes/json.ts";
-import type { Layout } from "../kubernetes/layout.ts";
-import { generatedResources, inspectObject, isDisposable, type ObjectFacts } from "./object-facts.ts";
+import { generatedResources, inspectObject, isDisposable, type ObjectFacts, type Reading } from "./object-facts.ts";
 
 export interface Version {
   readonly revision: bigint;
@@ -35,16 +34,17 @@ const lifecycleFields = new Set([
   "ownerReferences",
 ]);
 
-export function describeVersion(key: string, { value, lease, modRevision }: KeyValue, layout: Layout): Version {
-  const { facts, object = null } = inspectObject(key, value, layout) ?? {};
-  const { resource = "", name = "", isTerminating = false, isEncrypted = false, hasStatus = false } = facts ?? {};
+export function describeVersion(kv: KeyValue, reading: Reading): Version {
+  const { lease, modRevision } = kv;
+  const { facts, object = null } = inspectObject(kv, reading) ?? {};
+  const { resource = "", name = "", isTerminating = false, isOpaque = false, hasStatus = false } = facts ?? {};
   const isRewritten = rewrittenResources.has(resource);
   return {
     revision: modRevision,
     content: object === null ? String(modRevision) : contentHash(object, resource),
     tenure: lease === 0n ? tenureOf(facts) : "routine",
     isTerminating,
-    isEncrypted,
+    isEncrypted: isOpaque,
     hasStatus,
     isRecreated: isRewritten || recreatedObjects.has(`${resource}/${name}`),
     isRewritten,

@@ -11,10 +11,12 @@ import { methods } from "../../client/methods.ts";
 import { sleep } from "../../platform/sleep.ts";
 import { Code, reasons } from "../../wire/errors.ts";
 import { Compare_CompareResult, Compare_CompareTarget, TxnRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
+import { decompress, isCompressed } from "../kubernetes/compression.ts";
 import { largestBurst, type Limits, makeBatches, totalSize } from "./batches.ts";
 import type { Candidate } from "./candidates.ts";
 import type { LiveState } from "./live-state.ts";
 import { makePlan, type Plan, type PlanOptions, type Skipped } from "./plan.ts";
+import { readsCompressed } from "./readability.ts";
 import { prepareReservation, type Reservation } from "./reservations.ts";
 import { keyBytes } from "../history/scope.ts";
 import { replaceUids } from "./uids.ts";
@@ -108,12 +110,15 @@ export class Writer {
   async #commit(batch: readonly Candidate[], { uids }: Plan): Promise<boolean> {
     const reservation = await this.#reserve(batch);
     if (reservation === undefined) return this.#countConflict();
+    const keepsCompression = readsCompressed(this.#live.servers);
     const puts = batch.map(({ key, value = emptyBytes, lease, facts, pinnedUids }) => ({
       key: keyBytes(key),
       value:
         facts === undefined || facts.isEncrypted
           ? value
-          : replaceUids(value, (uid) => (pinnedUids.has(uid) ? uid : (uids.get(uid) ?? uid))),
+          : replaceUids(keepsCompression || !isCompressed(value) ? value : decompress(value), (uid) =>
+              pinnedUids.has(uid) ? uid : (uids.get(uid) ?? uid),
+            ),
       lease: this.#live.leases.has(lease) ? lease : 0n,
     }));
     const isAbsent = { target: Compare_CompareTarget.CREATE, result: Compare_CompareResult.EQUAL, createRevision: 0n };
@@ -124,8 +129,9 @@ export class Writer {
     });
     const options = { timeoutMs: this.#options.timeoutMs, isRepeatable: true };
     const { succeeded, responses, header } = await this.#client.call(methods.txn, request, options);
+    const revision = header?.revision ?? 0n;
     const stored = succeeded
-      ? puts.map((put) => ({ ...put, createRevision: header?.revision ?? 0n }))
+      ? puts.map((put) => ({ ...put, createRevision: revision, modRevision: revision }))
       : responses.flatMap(({ responseRange }) => responseRange?.kvs ?? []);
     if (stored.length === 0) return this.#countConflict();
     this.#conflicts = 0;

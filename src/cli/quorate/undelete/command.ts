@@ -1,30 +1,40 @@
 /** `quorate undelete`. The decoder is loaded only when the command runs. */
 import type { Command } from "../../shared/command.ts";
+import { encryptionConfigFlag } from "../get/value-flags.ts";
 import { archiveFlags } from "../history/archive-flags.ts";
 import { scopeFlags } from "../history/scope-flags.ts";
 
 export const undeleteCommand: Command = {
   name: "undelete",
-  synopsis: "<prefix> | --namespace <name>",
+  synopsis: "<prefix> | --key <key>... | --namespace <name>",
   summary: "Restores deleted keys or a Kubernetes namespace while the cluster runs",
-  description: `Restores the keys that the latest deletion removed, each with the last value that it had. With --rev or --time it
-restores the keys of that moment instead. Prints a plan and asks for confirmation. Never overwrites a key, and can be repeated
-after an interruption.`,
+  description: `Restores the keys that the latest deletion removed, each with the last value that it had, and the Kubernetes objects
+that were deleted with them. --key restores exactly the named keys, --deletion selects an older deletion, and --rev or --time
+the keys of that moment. Prints a plan and asks for confirmation. Never overwrites a key, skips what the API server cannot read,
+and can be repeated after an interruption.`,
   example: `  quorate undelete --namespace shop
   quorate undelete --namespace shop --from s3://backups/etcd
-  quorate undelete /config/ --rev 4711 --dry-run`,
+  quorate undelete --key /config/db --key /config/cache
+  quorate undelete /config/ --deletion 4711 --dry-run`,
   exitCodes: {
-    0: "The plan was carried out or printed. It may have skipped keys.",
-    1: "No deletion was found, the plan was not confirmed, or not all of it was written.",
+    0: "Everything that was selected is back, or would be with --dry-run.",
+    1: "No deletion was found, the backup does not cover the time, the plan was not confirmed, or writing failed.",
+    3: "The result is partial: selected keys were skipped, or the history may hide some.",
   },
   showsProgress: "always",
   flags: [
     ...scopeFlags,
     {
+      name: "deletion",
+      type: "unsigned",
+      initial: 0n,
+      usage: "restore the deletion that removed a key at this revision (default: the latest)",
+    },
+    {
       name: "rev",
       type: "unsigned",
       initial: 0n,
-      usage: "restore the keys of this revision (default: the one before the latest deletion)",
+      usage: "restore the keys of this revision",
     },
     {
       name: "time",
@@ -52,6 +62,7 @@ after an interruption.`,
       initial: 128n,
       usage: "keys in one transaction; raise it if the members allow more",
     },
+    encryptionConfigFlag,
     ...archiveFlags,
   ],
   run: async (invocation) => (await import("./run.ts")).runUndelete(invocation),

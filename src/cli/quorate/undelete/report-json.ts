@@ -2,9 +2,12 @@
 import { messageOf } from "../../../base/errors.ts";
 import type { Deletion } from "../../../tools/undelete/deletions.ts";
 import { keyBytes } from "../../../tools/history/scope.ts";
-import type { Outcome, Proposal } from "../../../tools/undelete/undelete.ts";
+import { isComplete, missingKeys, type Outcome, type Proposal } from "../../../tools/undelete/undelete.ts";
 import { keyFields } from "../get/value-flags.ts";
-import { oversizedError, restartStep } from "./report.ts";
+import { partialText, restartStep } from "./report.ts";
+
+const timeText = (ms: number | undefined): string | undefined =>
+  ms === undefined ? undefined : new Date(ms).toISOString();
 
 /** @param outcome - undefined if nothing was written. */
 export function reportJson(report: Proposal, outcome: Outcome | undefined): object {
@@ -12,11 +15,15 @@ export function reportJson(report: Proposal, outcome: Outcome | undefined): obje
   const fields = (key: string): ReturnType<typeof keyFields> => keyFields(keyBytes(key));
   const deletionFields = ({ began, ended, members }: Deletion): object => ({
     began,
+    time: timeText(report.times.get(began)),
     ended,
     keyCount: members.length,
     firstKey: fields(members[0].key).key,
   });
+  const missing = new Set(missingKeys(report, outcome));
+  const isPartial = !isComplete(report, outcome);
   return {
+    isComplete: !isPartial,
     revision: choice.revision,
     source: report.isFromRepository ? "repository" : "history",
     namespace: scope.namespace?.name,
@@ -29,19 +36,26 @@ export function reportJson(report: Proposal, outcome: Outcome | undefined): obje
       return {
         ...fields(candidate.key),
         modRevision: candidate.modRevision,
+        ...candidate.facts?.lastWrite,
         ...uids,
         isRestored: outcome?.written.has(candidate) === true,
       };
     }),
-    skipped: [...plan.skipped, ...(outcome?.skipped ?? [])].map(({ candidate, reason, detail }) => ({
-      ...fields(candidate.key),
-      reason,
-      detail,
+    skipped: [...plan.skipped, ...(outcome?.skipped ?? [])].map((each) => ({
+      ...fields(each.candidate.key),
+      reason: each.reason,
+      detail: each.detail,
+      isMissing: missing.has(each),
     })),
     warnings: warnings.map((warning) => ({ ...warning, keys: warning.keys.map((key) => fields(key).key) })),
     ownersKeepingUids: plan.keptOwners.map(({ key }) => fields(key).key),
     requiredStep: report.needsRestart ? restartStep : undefined,
     restored: outcome?.written.size ?? 0,
-    error: outcome?.failure === undefined ? outcome && oversizedError(outcome) : messageOf(outcome.failure),
+    error:
+      outcome?.failure !== undefined
+        ? messageOf(outcome.failure)
+        : isPartial
+          ? partialText(report, outcome)
+          : undefined,
   };
 }

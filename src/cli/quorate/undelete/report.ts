@@ -1,26 +1,45 @@
 /** The plan and the outcome of an undelete, as text. */
 import { counted } from "../../../base/counted.ts";
+import { incompleteCodes } from "../../../tools/undelete/advice.ts";
+import type { Candidate } from "../../../tools/undelete/candidates.ts";
 import type { Deletion } from "../../../tools/undelete/deletions.ts";
 import type { Skipped, SkipReason } from "../../../tools/undelete/plan.ts";
 import { keyBytes } from "../../../tools/history/scope.ts";
-import type { Outcome, Proposal } from "../../../tools/undelete/undelete.ts";
+import { missingKeys, type Outcome, type Proposal } from "../../../tools/undelete/undelete.ts";
 import { shownKey } from "../get/value-flags.ts";
 
 const listedKeysMax = 20;
 const listedDeletionsMax = 5;
 
+const createAgain = 'create the object again from "quorate get KEY --rev REVISION -w manifest"';
+
 const explanations: Readonly<Record<SkipReason, string>> = {
   exists: "the key exists again, and is never overwritten",
   event: "Events are not restored",
   allocation: "the API server maintains its allocation records and its own leases",
-  "deleted-later":
-    "the key was removed separately, like a released lock or a finished Job; --rev REVISION restores it too",
+  "deleted-later": "the key was removed separately, like a finished Job; --key restores it",
+  released:
+    "the key is a lock, or the holder of its lease may have released it, so it would block all waiters; --key restores one that is no lock of etcd's",
   "too-large":
     "the key and the check that it is absent exceed the request limit; raise the members' --max-request-bytes, or put it with etcdctl",
   "lease-expired": "the lease has expired; --detach-leases restores the key without one",
   terminating: "the object was already being deleted at this revision",
   "namespace-terminating": "the namespace is terminating",
-  "address-taken": 'another Service has the address; create the Service again from "quorate get KEY --rev REVISION"',
+  "address-taken": `another object has the address; ${createAgain}, without it`,
+  allocated: `the devices or the volume may have been given to others since; let Kubernetes replace it, or ${createAgain}`,
+  "service-gone": "requests would fail, because the API server would call a Service that is gone; restore that first",
+  "prerequisite-skipped": "the object needs another one that is skipped",
+  undecodable: "the API server could not decode the value, and would fail to list the whole resource",
+  "key-retired":
+    "the API server may be unable to decrypt the value, and would fail to list the whole resource; if it has the key, or " +
+    `once you have added it, pass its file as --encryption-config; or, with a file that has the key, ${createAgain}`,
+  "version-dropped":
+    "the API server would fail to list the whole resource; add the version to the CustomResourceDefinition and repeat, or " +
+    `${createAgain}, in a current version`,
+  "version-removed": `the API server no longer has this version, and could fail to list the whole resource; ${createAgain}, in a current version`,
+  "kind-changed": `the resource has been defined differently since; ${createAgain}, adapted`,
+  "definition-gone":
+    "the CustomResourceDefinition is gone; undelete it, which brings the objects that were deleted with it, or install it and repeat",
   "claim-gone": "the volume's claim is gone, so Kubernetes would delete its storage; undelete the claim first",
   "service-account-gone":
     "the token's ServiceAccount is gone, so Kubernetes would delete the Secret; undelete the ServiceAccount first or, if it " +
@@ -41,7 +60,7 @@ export function planText(report: Proposal): string {
     plan.restored.length === 0 ? ["Nothing to restore."] : restoredLines(report),
     skippedLines(plan.skipped, choice),
     ...warnings.map(({ message, keys }) => [`Warning: ${message}`, ...listed(keys.map(shown))]),
-    otherDeletionLines(choice.others),
+    otherDeletionLines(report),
     report.needsRestart ? [`Required step: ${restartStep}`] : [],
   ];
   return sectionsText(sections);
@@ -55,12 +74,17 @@ export function outcomeText({ choice, needsRestart }: Proposal, { written, skipp
   return `\n${sectionsText([skippedLines(skipped, choice), [summary, ...step]])}`;
 }
 
-/** Undefined unless the cluster rejected a planned key as too large. */
-export function oversizedError({ skipped }: Outcome): string | undefined {
-  const keys = skipped.filter(({ reason }) => reason === "too-large").map(({ candidate }) => shown(candidate.key));
-  if (keys.length === 0) return undefined;
-  const names = keys.length === 1 ? `${keys[0]} is` : `${keys[0]} and ${keys.length - 1} more are`;
-  return `${names} too large for a transaction, and not restored`;
+/** Why the result is partial. */
+export function partialText(proposal: Proposal, outcome: Outcome | undefined): string {
+  const missing = missingKeys(proposal, outcome);
+  const more = missing.length > 1 ? ` and ${missing.length - 1} more are` : " is";
+  const reasons = [...new Set(missing.map(({ reason }) => reason))].join(", ");
+  const codes = new Set(proposal.warnings.flatMap(({ code }) => (incompleteCodes.has(code) ? code : [])));
+  const causes = [
+    missing.length === 0 ? [] : `${shown(missing[0].candidate.key)}${more} skipped (${reasons})`,
+    codes.size === 0 ? [] : `keys may be missing or outdated (${[...codes].join(", ")})`,
+  ];
+  return `the ${outcome === undefined ? "plan" : "result"} is partial: ${causes.flat().join("; ")}`;
 }
 
 function sectionsText(sections: readonly (readonly string[])[]): string {
@@ -68,11 +92,14 @@ function sectionsText(sections: readonly (readonly string[])[]): string {
   return texts.filter((text) => text !== "").join("\n");
 }
 
-function sourceLine({ scope, choice: { revision, deletion }, isFromRepository }: Proposal): string {
+function sourceLine({ scope, choice: { revision, deletion, others }, isFromRepository, times }: Proposal): string {
   const source = `Source: revision ${revision} in ${isFromRepository ? "the backup repository" : "the cluster's history"}`;
   if (deletion === undefined) return `${source}.`;
-  const what = deletion.isNamespace ? `the deletion of namespace ${scope.namespace?.name}` : "the latest deletion";
-  return `${source}, the last before ${what} (${span(deletion)}).`;
+  const isLatest = scope.keys === undefined && others.every(({ began }) => began < deletion.began);
+  const what = deletion.isNamespace
+    ? `deletion of namespace ${scope.namespace?.name}`
+    : `${isLatest ? "latest " : ""}deletion`;
+  return `${source}, the last before the ${what} (${span(deletion, times)}).`;
 }
 
 function restoredLines({ choice, plan, batches }: Proposal): string[] {
@@ -90,7 +117,7 @@ function restoredLines({ choice, plan, batches }: Proposal): string[] {
     `Restore ${counted(restored.length, "key")} in ${transactions}:`,
     ...(isSummarized
       ? [...counts].map(([resource, count]) => `${String(count).padStart(8)}  ${shown(resource)}`)
-      : listed(restored.map(({ key }) => shown(key)))),
+      : listed(restored.map(restoredLine))),
     ...(later === 0
       ? []
       : [`Changed after revision ${choice.revision}, and restored with the last value: ${counted(later, "key")}.`]),
@@ -101,6 +128,11 @@ function restoredLines({ choice, plan, batches }: Proposal): string[] {
       ? []
       : [`Too large for one transaction and written owners first: ${counted(batches.splitTrees, "owner tree")}.`]),
   ];
+}
+
+function restoredLine({ key, facts }: Candidate): string {
+  const { manager, time } = facts?.lastWrite ?? {};
+  return shown(key) + (manager === undefined ? "" : ` (written by ${manager} at ${time})`);
 }
 
 function skippedLines(skipped: readonly Skipped[], { revision, laterRevisions }: Proposal["choice"]): string[] {
@@ -120,14 +152,14 @@ function skippedLines(skipped: readonly Skipped[], { revision, laterRevisions }:
   });
 }
 
-function otherDeletionLines(others: readonly Deletion[]): string[] {
+function otherDeletionLines({ choice: { others }, times }: Proposal): string[] {
   if (others.length === 0) return [];
   const lines = others.map((deletion) => {
     const { began, members } = deletion;
     const keys = shown(members[0].key) + (members.length > 1 ? ` and ${members.length - 1} more` : "");
-    return `--rev ${began - 1n}: ${keys} (${span(deletion)})`;
+    return `--deletion ${began}: ${keys} (${span(deletion, times)})`;
   });
-  return ["Other deletions, and the revision before each:", ...listed(lines, listedDeletionsMax)];
+  return ["Other deletions, and the flag that selects each:", ...listed(lines, listedDeletionsMax)];
 }
 
 function listed(lines: readonly string[], max = listedKeysMax): string[] {
@@ -135,8 +167,9 @@ function listed(lines: readonly string[], max = listedKeysMax): string[] {
   return [...lines.slice(0, max), ...rest].map((line) => `  ${line}`);
 }
 
-function span({ began, ended }: Deletion): string {
-  return began === ended ? `revision ${began}` : `revisions ${began} to ${ended}`;
+function span({ began, ended }: Deletion, times: Proposal["times"]): string {
+  const time = times.has(began) ? `, at ${new Date(times.get(began)!).toISOString()}` : "";
+  return (began === ended ? `revision ${began}` : `revisions ${began} to ${ended}`) + time;
 }
 
 function shown(key: string): string {
