@@ -248,6 +248,7 @@ const allowed: Record<string, string[]> = {
     "tools/diagnosis",
     "tools/kubernetes",
     "tools/history",
+    "tools/changes",
     "tools/console",
   ],
   embed: [...belowEmbed, "x509", "auto-join"],
@@ -256,6 +257,7 @@ const allowed: Record<string, string[]> = {
   cli: [
     ...belowEmbed,
     "tools/diagnosis",
+    "tools/console",
     "tools/console/server",
     "backup/follow",
     "proxy",

@@ -34,6 +34,8 @@ export interface Context {
   readonly endpoints: readonly string[];
   /** The TLS flags. */
   readonly security: ClientSecurity | undefined;
+  /** Includes a password that was typed at the prompt. */
+  readonly credentials?: Credentials | undefined;
   /** The flags that select the cluster and identify the user, if set, for commands that the user is asked to run. */
   readonly connectionFlags: readonly ConnectionFlag[];
   /** The Kubernetes distribution whose files supplied the connection flags, if any. */
@@ -119,6 +121,7 @@ export async function openContext(invocation: Invocation, options: ContextOption
     printer,
     endpoints: flags.bool("cluster") ? await clusterEndpoints(connect, timeoutMs) : endpoints,
     security,
+    credentials,
     connectionFlags: [...sources].map(([name, source]) => ({
       name,
       value: name === "endpoints" ? flags.list(name).join(",") : flags.format(name),

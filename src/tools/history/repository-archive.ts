@@ -25,6 +25,7 @@ import { FileHistory } from "./file-history.ts";
 import { type Absence, type Archive, type History, type KeyRange, type KeySelection, prefixRange } from "./history.ts";
 import { coverageOf, findForks, type Fork, listSpans, type Span, type Spans, splitAt } from "./spans.ts";
 import { findTrace } from "./trace-search.ts";
+import { type ActivityBucket, type ActivityRange, countActivity } from "./write-activity.ts";
 import { WriteTimes } from "./write-times.ts";
 
 type Cluster = History & { readonly clusterId: bigint };
@@ -251,6 +252,12 @@ export class RepositoryArchive implements Archive {
     if (summary === undefined) return undefined;
     const { repository } = this.#options;
     return this.#times.getOrInsertComputed(summary, () => new WriteTimes(repository, summary)).timeOf(Number(revision));
+  }
+
+  async activity(range: ActivityRange): Promise<ActivityBucket[]> {
+    const usable = (await this.#listed()).own.map((span) => ({ ...span, to: this.#limitOf(span) }));
+    const { repository, cluster } = this.#options;
+    return countActivity(repository, usable, range, cluster && Number(cluster.newest));
   }
 
   close(): void {

@@ -6,7 +6,7 @@ import { type ChangeOptions, ChangeSet } from "../../../tools/changes/change-set
 import { resolveWindow } from "../../../tools/changes/window.ts";
 import { ClusterHistory } from "../../../tools/history/cluster-history.ts";
 import type { Scope } from "../../../tools/history/scope.ts";
-import { openContext } from "../../etcdctl/connect.ts";
+import { type Context, openContext } from "../../etcdctl/connect.ts";
 import type { Invocation } from "../../shared/command.ts";
 import { badArguments, CommandFailure } from "../../shared/failure.ts";
 import { temporaryFilesIn } from "../../shared/snapshot-database.ts";
@@ -36,11 +36,17 @@ export async function runChanges(invocation: Invocation): Promise<void> {
   if (changes.gaps.length > 0 || listing.doubts.length > 0) throw new CommandFailure(partialExitCode, undefined);
 }
 
-async function readHistory(invocation: Invocation, request: ScopeRequest, optionsFor: OptionsFor): Promise<Listing> {
+/** The caller disposes of the changes. */
+export async function readHistory(
+  invocation: Invocation,
+  request: ScopeRequest,
+  optionsFor: OptionsFor,
+  open = (): Promise<Pick<Context, "connect" | "timeoutMs">> => openContext(invocation, { isQuiet: true }),
+): Promise<Listing> {
   const hasBackup = invocation.flags.changed("from");
   const bounds = readBounds(invocation);
   if (hasBackup && bounds.since === undefined) throw badArguments("--from needs --since");
-  const opening = openContext(invocation, { isQuiet: true }).then(async ({ connect, timeoutMs }) =>
+  const opening = open().then(async ({ connect, timeoutMs }) =>
     ClusterHistory.open(await connect(), request.firstKey, timeoutMs),
   );
   // `withPast` reports why the cluster cannot be read.
