@@ -386,6 +386,6 @@ test("--snapshot rejects a file that is no snapshot, and flags that do not apply
   await expect(startConsole([`--snapshot=${file}`, "--allow-writes"])).rejects.toThrow("cannot be combined");
   await expect(startConsole(["--snapshot="])).rejects.toThrow("must name a file");
   await expect(startConsole([`--identity-file=${file}`, "--endpoints=127.0.0.1:0"])).rejects.toThrow(
-    "needs --snapshot",
+    "needs --snapshot or --from",
   );
 });

@@ -1,6 +1,7 @@
 /** A `quorate` process that serves the console, and plain HTTP requests to it. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import {
   type IncomingHttpHeaders,
   type IncomingMessage,
@@ -74,6 +75,12 @@ export class ConsoleProcess {
     if (status === 200) return JSON.parse(body) as Api[Method][1];
     const { kind, message } = JSON.parse(body) as Failure;
     throw new Error(`${kind}: ${message}`);
+  }
+
+  /** The IDs of the processes that read history for it. */
+  children(): number[] {
+    const { pid } = this.#child;
+    return readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").split(" ").filter(Boolean).map(Number);
   }
 
   /** Keeps the process stopped while `action` runs. */

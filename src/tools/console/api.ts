@@ -33,6 +33,12 @@ export interface Api {
   value: [VersionRequest & { isRaw: boolean }, Value];
   history: [{ key: ByteString; before: number }, History];
   diff: [VersionRequest, Diff & { isPreviousCompacted: boolean }];
+  activity: [{ seconds: number }, WriteChart];
+  changes: [{ readId: string } & ChangeSelection, ChangeSummary];
+  changesProgress: [{ readId: string }, ReadProgress];
+  changeRows: [{ readId: string; from: string }, ChangeRows];
+  changeWrites: [{ readId: string; key: ByteString; from: number } & ViewOptions, ChangeWrites];
+  endChanges: [{ readId: string }, object];
   leases: [{ from: string }, LeasePage];
   lease: [{ id: string }, LeaseDetail];
   draft: [VersionRequest, Draft];
@@ -64,6 +70,8 @@ export interface Session {
   readonly endpoints: readonly string[];
   readonly user: string | undefined;
   readonly allowsWrites: boolean;
+  /** Whether `--from` names a backup. */
+  readonly hasBackup?: boolean;
   /** The path of the file that the console shows instead of a cluster. The API then has only `session` and `space`. */
   readonly snapshot?: string;
 }
@@ -190,6 +198,84 @@ export interface Diff {
   readonly summary: string | undefined;
   readonly isMasked: boolean;
   readonly isTruncated: boolean;
+}
+
+/** The arguments of `quorate changes`. Empty ones are not given. */
+export interface ChangeSelection {
+  readonly prefix: ByteString;
+  readonly namespace: string;
+  readonly kind: string;
+  readonly manager: string;
+  /** A revision or a time. */
+  readonly since: string;
+  readonly until: string;
+  readonly showsAll: boolean;
+}
+
+export interface WriteChart {
+  readonly axis: "time" | "revision";
+  /** Consecutive, in milliseconds since 1970 or in revisions. `end` is exclusive. Null: the backup has a gap. */
+  readonly buckets: readonly { readonly start: number; readonly end: number; readonly writes: number | null }[];
+}
+
+export interface ReadProgress {
+  readonly message: string | undefined;
+  /** Of the current step, from 0 to 1. */
+  readonly share: number | undefined;
+}
+
+export interface ChangeSummary {
+  /** The writes after `since` and up to `until`. */
+  readonly since: number;
+  readonly until: number;
+  /** The same range in milliseconds since 1970, as far as it is known. */
+  readonly sinceMs: number | undefined;
+  readonly untilMs: number | undefined;
+  /** Listed keys by the type of their change. */
+  readonly counts: Readonly<Partial<Record<string, number>>>;
+  /** Of the listed writes. */
+  readonly chart: WriteChart;
+  /** What the list omits on purpose. */
+  readonly omissions: readonly string[];
+  /** Gaps, and other reasons why the list may be incomplete. */
+  readonly warnings: readonly string[];
+  /** Reverts the selection. */
+  readonly command: string;
+}
+
+export interface ChangeRows {
+  readonly rows: readonly ChangeRow[];
+  readonly next: string | undefined;
+}
+
+/** Texts are printable. */
+export interface ChangeRow {
+  readonly name: Name;
+  /** A Kubernetes object's kind, namespace and name. */
+  readonly object: string | undefined;
+  /** Set for a dependent: the key of its topmost owner if that is listed, and the owner's description. */
+  readonly owner: { readonly key: ByteString | undefined; readonly text: string } | undefined;
+  readonly type: string;
+  readonly revision: number | undefined;
+  readonly timeMs: number | undefined;
+  readonly managers: readonly string[];
+  /** Undefined if some of the writes lie in a gap. */
+  readonly writeCount: number | undefined;
+}
+
+export interface ChangeWrites {
+  /** Oldest first. */
+  readonly writes: readonly {
+    /** Undefined for the difference between the two sides of a gap. */
+    readonly revision: number | undefined;
+    readonly timeMs: number | undefined;
+    readonly manager: string | undefined;
+    readonly note: string | undefined;
+    readonly diff: Diff;
+  }[];
+  readonly next: number | undefined;
+  /** Reverts only this key. Undefined if the key cannot be an argument. */
+  readonly command: string | undefined;
 }
 
 export interface Lease {

@@ -30,6 +30,15 @@ export interface Traffic {
   readonly sentBytes: number;
 }
 
+/** A change of the counts, as plain data. */
+export interface OwnRequest {
+  readonly endpoint: string;
+  readonly path: string;
+  /** In Latin-1. Empty: no key. */
+  readonly prefix: string;
+  readonly change: Partial<Load>;
+}
+
 type Count = (change: Partial<Load>) => void;
 
 interface EndpointCounts {
@@ -92,21 +101,24 @@ export class OwnRequests {
     return { minutes, rows: busiest };
   }
 
+  /** Also takes the requests of a child process. */
+  record({ endpoint, path, prefix, change }: OwnRequest): void {
+    const { total, methods: byMethod, minutes } = this.#countsOf(endpoint);
+    const now = this.#clock.now();
+    const minute = entryOf(minutes, now - (now % minuteMs), () => new Map<string, Load>());
+    if (minutes.size > minutesMax) minutes.delete(Math.min(...minutes.keys()));
+    const loads = [total, entryOf(minute, prefix, () => new Load())];
+    const name = path.slice(path.lastIndexOf("/") + 1);
+    if (path !== methods.watch.path) loads.push(entryOf(byMethod, name, () => new Load()));
+    for (const load of loads) load.add(Object.assign(new Load(), change));
+  }
+
   #counterOf(endpoint: string, path: string, request: Uint8Array): Count {
     // Members count quorate's own services in neither place.
     if (!path.startsWith("/etcdserverpb.")) return () => undefined;
-    const { total, methods: byMethod, minutes } = this.#countsOf(endpoint);
     const key = keyOf(path, request);
     const prefix = key === undefined ? "" : this.#prefixes.of(key).key;
-    const name = path.slice(path.lastIndexOf("/") + 1);
-    return (change) => {
-      const now = this.#clock.now();
-      const minute = entryOf(minutes, now - (now % minuteMs), () => new Map<string, Load>());
-      if (minutes.size > minutesMax) minutes.delete(Math.min(...minutes.keys()));
-      const loads = [total, entryOf(minute, prefix, () => new Load())];
-      if (path !== methods.watch.path) loads.push(entryOf(byMethod, name, () => new Load()));
-      for (const load of loads) load.add(Object.assign(new Load(), change));
-    };
+    return (change) => this.record({ endpoint, path, prefix, change });
   }
 
   #countsOf(endpoint: string): EndpointCounts {

@@ -6,6 +6,7 @@ import { apiErrorOf } from "../../../tools/console/server/api-error.ts";
 import { loadAssets } from "../../../tools/console/server/assets.ts";
 import type { Connection } from "../../../tools/console/server/connection.ts";
 import { createHandlers, createSnapshotHandlers, spacePrefixes } from "../../../tools/console/server/handlers.ts";
+import { HistoryReads } from "../../../tools/console/server/history-reads.ts";
 import { type Handler, listen } from "../../../tools/console/server/http-server.ts";
 import { OwnRequests } from "../../../tools/diagnosis/own-requests.ts";
 import { readKeyPair } from "../../../platform/node/certificate-files.ts";
@@ -16,10 +17,13 @@ import type { Invocation } from "../../shared/command.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
 import type { FlagSet } from "../../shared/flags.ts";
 import { shellOf } from "../doctor/shell.ts";
+import { encryptionConfigFlag } from "../get/value-flags.ts";
 import { decryptorOf } from "../get/view-options.ts";
+import { archiveFlags } from "../history/archive-flags.ts";
 import { openInspector } from "../inspector.ts";
 import { wantsJson } from "../output-format.ts";
 import { measureSnapshotFile } from "../space/snapshot.ts";
+import { checkSourceFlags, processStarter } from "./history-process.ts";
 import { listenOptions } from "./listen-options.ts";
 
 export async function runConsole(invocation: Invocation): Promise<void> {
@@ -51,7 +55,10 @@ interface Source {
 
 async function openSnapshot({ flags, terminal }: Invocation): Promise<Source> {
   if (flags.bool("allow-writes")) throw badArguments("--snapshot and --allow-writes cannot be combined");
-  if (flags.changed("encryption-config")) throw badArguments("--snapshot and --encryption-config cannot be combined");
+  const stray = [...archiveFlags, encryptionConfigFlag].find(
+    ({ name }) => name !== "identity-file" && flags.changed(name),
+  );
+  if (stray !== undefined) throw badArguments(`--snapshot and --${stray.name} cannot be combined`);
   if (flags.text("snapshot") === "") throw badArguments("--snapshot must name a file");
   const options = { limit: spacePrefixes, terminal, identityFile: flags.text("identity-file") };
   return { handlers: createSnapshotHandlers(await measureSnapshotFile(flags.text("snapshot"), options)) };
@@ -59,7 +66,7 @@ async function openSnapshot({ flags, terminal }: Invocation): Promise<Source> {
 
 async function openCluster(invocation: Invocation): Promise<Source> {
   const { flags } = invocation;
-  if (flags.changed("identity-file")) throw badArguments("--identity-file needs --snapshot");
+  await checkSourceFlags(flags);
   const decryptor = decryptorOf(flags);
   const own = new OwnRequests("quorate-console", new NodeClock());
   const context = await openContext(invocation, { isQuiet: true, userAgent: own.userAgent });
@@ -71,8 +78,15 @@ async function openCluster(invocation: Invocation): Promise<Source> {
   });
   const shell = shellOf(context, { mayLackVariables: true });
   const inspector = openInspector(context, own, shell);
-  const backend = { connection, inspector, shell, allowsWrites: flags.bool("allow-writes"), decryptor };
-  return { handlers: createHandlers(backend), close: () => inspector.close() };
+  const history = new HistoryReads(processStarter(flags, context, shell, own), new NodeClock());
+  const settings = { allowsWrites: flags.bool("allow-writes"), hasBackup: flags.changed("from") };
+  return {
+    handlers: createHandlers({ connection, inspector, shell, decryptor, history, ...settings }),
+    close() {
+      inspector.close();
+      history.close();
+    },
+  };
 }
 
 function connectionOf(context: Context, flags: FlagSet, own: OwnRequests): Connection {

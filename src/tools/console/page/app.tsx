@@ -3,6 +3,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { counted } from "../../../base/counted.ts";
 import type { Session } from "../api.ts";
 import { AccessScreen } from "./access/access-screen.tsx";
+import { ChangesScreen } from "./changes/changes-screen.tsx";
 import { call } from "./client.ts";
 import { Badge, IconButton } from "./components/controls.tsx";
 import { Dialog } from "./components/dialog.tsx";
@@ -18,6 +19,7 @@ import { ThemeContext, useTheme } from "./theme.ts";
 const clusterScreens = [
   { name: "overview", title: "Overview", Screen: OverviewScreen },
   { name: "keys", title: "Keys", Screen: KeysScreen },
+  { name: "changes", title: "Changes", Screen: ChangesScreen },
   { name: "load", title: "Load", Screen: LoadScreen },
   { name: "space", title: "Space", Screen: SpaceScreen },
   { name: "access", title: "Access", Screen: AccessScreen },

@@ -32,7 +32,7 @@ export function nameOf(id: ByteString, shownFrom = 0): Name {
 /** Quoted for a shell, in printable characters. No argument can contain a zero byte. */
 export function shellWord(id: ByteString): string {
   const bytes = Buffer.from(id, "latin1");
-  if (isUtf8(bytes) && !/\p{C}/u.test(bytes.toString())) return shellQuote(bytes.toString());
+  if (isUtf8(bytes)) return shellQuote(bytes.toString());
   return `$'${id.replace(/[^\w/.-]/g, (byte) => `\\${byte.charCodeAt(0).toString(8).padStart(3, "0")}`)}'`;
 }
 

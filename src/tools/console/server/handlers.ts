@@ -6,12 +6,14 @@ import type { Shell } from "../../diagnosis/shell.ts";
 import type { MemberSpace } from "../../diagnosis/space.ts";
 import type { Decryptor } from "../../kubernetes/encryption-config.ts";
 import type { ViewOptions } from "../../kubernetes/view.ts";
-import type { Api, WriteRequest } from "../api.ts";
+import type { Api, ChangeSelection, WriteRequest } from "../api.ts";
 import { listRoles, listUsers } from "./accounts.ts";
 import { ApiError } from "./api-error.ts";
 import { backupStatus } from "./backups.ts";
+import { toBytes } from "./byte-string.ts";
 import type { Connection } from "./connection.ts";
 import { existingKeys, listDeletedKeys, readLastValue } from "./deleted-keys.ts";
+import type { HistoryReads } from "./history-reads.ts";
 import type { Handler } from "./http-server.ts";
 import { awaitChange } from "./key-changes.ts";
 import { listKeys } from "./key-listing.ts";
@@ -26,6 +28,7 @@ import { spaceOf } from "./space.ts";
 
 const entriesMax = 200;
 const windowSecondsMax = 3_600;
+const activitySecondsMax = 7 * 86_400;
 const loadRows = 10;
 export const spacePrefixes = 100;
 
@@ -36,23 +39,16 @@ export interface Backend {
   readonly shell: Shell;
   readonly allowsWrites: boolean;
   readonly decryptor: Decryptor | undefined;
+  readonly history: HistoryReads;
+  readonly hasBackup: boolean;
 }
 
 type Handlers = { [Method in keyof Api]: (parameters: Parameters, signal: AbortSignal) => Promise<Api[Method][1]> };
 
-export function createHandlers({
-  connection,
-  inspector,
-  shell,
-  allowsWrites,
-  decryptor,
-}: Backend): Map<string, Handler> {
+export function createHandlers(backend: Backend): Map<string, Handler> {
+  const { connection, inspector, shell, allowsWrites, decryptor, history, hasBackup } = backend;
   const { endpoints, user } = connection;
-  const viewOptions = (p: Parameters): ViewOptions => ({
-    revealSecrets: p.flag("revealSecrets"),
-    showManagedFields: p.flag("showManagedFields"),
-    decryptor,
-  });
+  const viewOptions = (p: Parameters): ViewOptions => ({ ...viewFlags(p), decryptor });
   const versionRequest = (p: Parameters) => ({ key: p.key(), revision: p.count("revision"), ...viewOptions(p) });
   const lastKnown = new LastKnown();
   const reading =
@@ -61,7 +57,7 @@ export function createHandlers({
       Reader.use(connection, signal, (reader) => use(reader, parameters));
   const writing: typeof reading = (use) => (allowsWrites ? reading(use) : rejectWrite);
   const handlers: Handlers = {
-    session: async () => ({ endpoints, user, allowsWrites }),
+    session: async () => ({ endpoints, user, allowsWrites, hasBackup }),
     diagnosis: async () => {
       const diagnosis = await inspector.diagnose();
       return {
@@ -118,6 +114,20 @@ export function createHandlers({
     value: reading((reader, p) => readValue(reader, { ...versionRequest(p), isRaw: p.flag("isRaw") })),
     history: reading((reader, p) => readHistory(reader, p.key(), p.count("before", 0))),
     diff: reading((reader, p) => readDiff(reader, versionRequest(p))),
+    activity: reading((reader, p) => history.activity(clamp(p.count("seconds"), 1, activitySecondsMax), reader)),
+    changes: reading((reader, p) => history.read(p.text("readId"), changeSelection(p), reader)),
+    changesProgress: async (p) => history.progress(p.text("readId")),
+    changeRows: async (p) => history.result(p.text("readId")).call("changeRows", { from: p.text("from", "") }),
+    changeWrites: reading(async (reader, p) => {
+      // The user may have lost the permission since the read.
+      await reader.range({ key: toBytes(p.key()), countOnly: true });
+      const request = { key: p.key(), from: p.count("from", 0), ...viewFlags(p) };
+      return history.result(p.text("readId")).call("changeWrites", request);
+    }),
+    endChanges: async (p) => {
+      history.end(p.text("readId"));
+      return {};
+    },
     leases: reading((reader, p) => listLeases(reader, p.text("from", ""))),
     lease: reading((reader, p) => describeLease(reader, p.text("id"))),
     draft: writing((reader, p) => readDraft(reader, versionRequest(p))),
@@ -140,6 +150,19 @@ export function createSnapshotHandlers(file: MemberSpace): Map<string, Handler> 
 
 function rejectWrite(): Promise<never> {
   return Promise.reject(new ApiError("rejected", "The console is read-only. Start it with --allow-writes."));
+}
+
+function viewFlags(p: Parameters) {
+  return { revealSecrets: p.flag("revealSecrets"), showManagedFields: p.flag("showManagedFields") };
+}
+
+function changeSelection(p: Parameters): ChangeSelection {
+  const [namespace, kind, manager, since, until] = ["namespace", "kind", "manager", "since", "until"].map((name) =>
+    p.text(name, "").trim(),
+  );
+  const prefix = p.bytes("prefix", "");
+  if (prefix.includes("\0")) throw new ApiError("invalid", "The prefix cannot contain a zero byte.");
+  return { prefix, namespace, kind, manager, since, until, showsAll: p.flag("showsAll") };
 }
 
 function writeRequest(p: Parameters): WriteRequest {

@@ -86,6 +86,8 @@ function describe({ kind, message }: RequestError): { icon: IconName; title: str
       return { icon: "offline", title: "The cluster is unreachable", advice: `Retrying (${message}).` };
     case "offline":
       return { icon: "offline", title: "The console is not responding", advice: message };
+    case "invalid":
+      return { icon: "warning", title: "Invalid request", advice: message };
     case "compacted":
       return { icon: "clock", title: "Compacted", advice: message };
     default:

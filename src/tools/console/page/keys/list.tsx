@@ -6,6 +6,8 @@ export interface Item {
   readonly id: string;
   readonly href: string;
   readonly content: ComponentChildren;
+  /** Shown above the link. */
+  readonly heading?: string | undefined;
   readonly onClick?: (event: MouseEvent) => void;
 }
 
@@ -32,8 +34,9 @@ export function List({ label, items, selected, onBack }: ListProps) {
   };
   return (
     <ul class="list" aria-label={label} onKeyDown={onKeyDown}>
-      {items.map(({ id, href, content, onClick }) => (
+      {items.map(({ id, href, heading, content, onClick }) => (
         <li key={id}>
+          {heading !== undefined && <p class="list-heading muted">{heading}</p>}
           <a
             href={href}
             tabIndex={id === tabStop ? 0 : -1}
