@@ -23,6 +23,7 @@ const host = [
   "tools/console/server/assets.ts",
   "client/api/connect.ts",
   // Starts child processes and reads key files and free space.
+  "backup/age-identities.ts",
   "backup/backup-scheduler.ts",
   "backup/backup-tool.ts",
   "backup/child-memory.ts",

@@ -4,6 +4,7 @@ import { Decrypter, Encrypter } from "age-encryption";
 import { oddCharacterHint } from "../base/odd-characters.ts";
 import type { Disk, DiskFile } from "../platform/disk.ts";
 import { withoutArmor } from "./age-armor.ts";
+import { nativeIdentity } from "./age-identities.ts";
 
 const chunkSize = 1 << 20;
 const ageChunkSize = 64 << 10;
@@ -68,7 +69,9 @@ export function createDecrypter(identities: readonly string[]): Decrypter {
   const decrypter = new Decrypter();
   for (const [at, identity] of identities.entries()) {
     try {
-      decrypter.addIdentity(identity);
+      // The library checks the text.
+      new Decrypter().addIdentity(identity);
+      decrypter.addIdentity(nativeIdentity(identity));
     } catch {
       throw new Error(`key ${at + 1} of the identity file is not an age identity (AGE-SECRET-KEY-...)`);
     }
@@ -100,8 +103,10 @@ export async function encryptBytes(
   return Buffer.concat(chunks);
 }
 
+const decrypters = new WeakMap<readonly string[], Decrypter>();
+
 export function decryptBytes(identities: readonly string[], ciphertext: Uint8Array): Promise<Uint8Array> {
-  return createDecrypter(identities).decrypt(ciphertext);
+  return decrypters.getOrInsertComputed(identities, createDecrypter).decrypt(ciphertext);
 }
 
 export async function* decryptChunks(
