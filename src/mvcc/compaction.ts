@@ -137,13 +137,13 @@ export class Compaction {
   }
 
   /** See `Store.stepCompaction`. */
-  step(maxUnits: number): StepResult {
+  step(maxUnits: number, needsHash: boolean): StepResult {
     const job = this.#queue[0];
     if (job === undefined || this.#holds > 0) return "idle";
     switch (this.#phase) {
       case "waiting":
         if (this.#core.indexReaders.some((revision) => revision < job.revision)) return "idle";
-        if (this.#detachSlowReaders(job)) this.#start();
+        if (this.#detachSlowReaders(job)) this.#start(needsHash);
         return "more";
       case "index":
         this.#stepIndex(job, maxUnits);
@@ -174,10 +174,10 @@ export class Compaction {
    * Skips to the newest job that no reader prevents, or frequent requests would each scan the whole database. A job that had to
    * queue stores no hash, so only the time of its deletions changes.
    */
-  #skipQueued(): void {
+  #skipQueued(needsHash: boolean): void {
     const { indexReaders, slowReaders } = this.#core;
     const queue = this.#queue;
-    if (queue[0].previousWasFinished) return;
+    if (needsHash && queue[0].previousWasFinished) return;
     let oldestRead = indexReaders.reduce((oldest, revision) => Math.min(oldest, revision), Infinity);
     for (const { readRevision } of slowReaders) oldestRead = Math.min(oldestRead, readRevision);
     this.#skipped = queue.splice(
@@ -186,8 +186,8 @@ export class Compaction {
     );
   }
 
-  #start(): void {
-    this.#skipQueued();
+  #start(needsHash: boolean): void {
+    this.#skipQueued(needsHash);
     this.#phase = "index";
     this.#nextSlot = 0;
     this.#kept = new KeptRevisions(this.#core.index);

@@ -368,9 +368,9 @@ export class Store {
     this.#compaction.whenAllDone(callback);
   }
 
-  /** Runs one slice of the queued compactions: about `maxUnits` keys or rows. */
-  stepCompaction(maxUnits: number): StepResult {
-    return this.#compaction.step(maxUnits);
+  /** Runs one slice of the queued compactions: about `maxUnits` keys or rows. @param needsHash - false lets the newest one replace all. */
+  stepCompaction(maxUnits: number, needsHash = true): StepResult {
+    return this.#compaction.step(maxUnits, needsHash);
   }
 
   /** True if the next slice processes the in-memory index, false if it processes database rows. */

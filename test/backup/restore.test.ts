@@ -218,7 +218,7 @@ test("the history since the base stays readable on request", async () => {
   const path = join(scenario.folder, "history.db");
   await materialize(platform, repository, await planRestore(repository, { kind: "latest" }), {
     path,
-    keepHistory: true,
+    keepHistoryFrom: 0,
   });
   const backend = await Backend.open(platform.disk, platform.clock, platform.log, path, { readOnly: true });
   expect(Buffer.from(Store.open(backend).range(rangeAll(2)).response.kvs[0]).toString()).toContain("old");

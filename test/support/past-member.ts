@@ -1,6 +1,7 @@
 /** A member whose history a test writes in a short notation, and reads with `quorate`. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
 import { onTestFinished } from "vitest";
 import { closeClients } from "../../src/cli/etcdctl/connect.ts";
 import { program as etcdctl } from "../../src/cli/etcdctl/program.ts";
@@ -79,4 +80,21 @@ export async function startPastMember(flagsOf: (repository: string) => string[] 
       return startPastMember(flagsOf, { client: server.port, peer: Number(new URL(server.peerUrl).port) });
     },
   };
+}
+
+const continuous = (url: string): string[] => [`--quorate-backup-url=${url}`, "--quorate-backup-interval=100ms"];
+export type Member = Awaited<ReturnType<typeof startPastMember>>;
+
+export async function startContinuous(...flags: string[]): Promise<Member> {
+  const member = await startPastMember((url) => [...continuous(url), ...flags]);
+  await member.backedUp();
+  return member;
+}
+
+/** A time that no write shares. */
+export async function moment(): Promise<number> {
+  await delay(5);
+  const timeMs = Date.now();
+  await delay(5);
+  return timeMs;
 }

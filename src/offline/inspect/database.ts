@@ -24,13 +24,13 @@ export function* pairsOf(tx: Tx, { bytes }: Bucket): Generator<[key: Uint8Array,
 }
 
 /** Visits the pairs of a bucket in order. Memory is reused, so keys and values are valid only during the visit. */
-export function scanBucket(tx: Tx, name: Uint8Array, visit: PairVisitor): void {
+export function scanBucket(tx: Tx, name: Uint8Array, visit: PairVisitor, from?: Uint8Array): void {
   const bucket = tx.bucket(name);
   if (bucket === undefined) return;
   const scan = tx.openTransientScan();
   try {
     const cursor = bucket.cursor(scan);
-    let found = cursor.first();
+    let found = from === undefined ? cursor.first() : cursor.seek(from);
     while (found && visit(cursor.key, cursor.value)) found = cursor.next();
   } finally {
     scan.close();

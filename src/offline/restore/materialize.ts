@@ -25,8 +25,8 @@ export interface RestoreProgress {
 export interface MaterializeOptions {
   /** A new file. It is not fsynced, and the caller removes it after a failure. */
   readonly path: string;
-  /** Keeps every revision since the base's compact revision readable. */
-  readonly keepHistory?: boolean | undefined;
+  /** Keeps this revision and all later ones readable, as far as the base has them. */
+  readonly keepHistoryFrom?: number | undefined;
   readonly onProgress?: ((progress: RestoreProgress) => void) | undefined;
   /** Reports the base from which the database was built. */
   readonly onBuilt?: (base: Base) => void;
@@ -101,10 +101,10 @@ async function openUsableBase(
   repository: Repository,
   { timeline, target, toIndex = 0 }: RestorePlan,
   base: Base,
-  { path, keepHistory, onProgress, onWarning }: MaterializeOptions,
+  { path, keepHistoryFrom, onProgress, onWarning }: MaterializeOptions,
 ): Promise<Replay> {
   const onBytes = (done: number): void => onProgress?.({ phase: "base", done, total: base.size });
-  const options = { timeline: timeline?.id, path, keepHistory, onBytes };
+  const options = { timeline: timeline?.id, path, keepHistoryFrom, onBytes };
   const { replay, recordProblem } = await openBase(platform, repository, base, options);
   if (recordProblem !== undefined) onWarning?.(`${recordProblem}; the snapshot's own SHA-256 is correct`);
   const { index, revision } = replay.point;

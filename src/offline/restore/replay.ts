@@ -19,10 +19,16 @@ import type { ChainLink } from "./segment-chain.ts";
 const backendOptions = { batchIntervalMs: 3_600_000, batchLimit: Infinity, noSync: true, pageCacheBytes: 16 << 20 };
 const uncommittedMax = { bytes: 8 << 20, entries: 20_000 };
 const rowsPerStep = 100_000;
+/**
+ * A compaction scans the whole database, so several are run as one, once the rows written since the last are this share of it. The
+ * file is larger by that much, which for a member's file must stay small beside its quota.
+ */
+const deferredShare = 0.25;
+const deferredBytesMax = 64 << 20;
 
 export interface ReplayOptions {
-  /** Leaves the revisions that compactions after the base would remove. */
-  readonly keepHistory?: boolean | undefined;
+  /** Later compactions than this revision remove nothing. 0 keeps every revision of the base. */
+  readonly keepHistoryFrom?: number | undefined;
   /** Compares the HashKV values in the segments; see {@link Replay.checkRecordedHash}. */
   readonly checksHashes?: boolean | undefined;
 }
@@ -47,7 +53,9 @@ export class Replay {
   readonly #backend: Backend;
   readonly #applier: OfflineApplier;
   readonly #options: ReplayOptions;
-  readonly #baseCompactRevision: number | undefined;
+  /** Set when the history is kept: the last compaction that was run. */
+  #kept: { readonly compactRevision: number | undefined } | undefined;
+  #deferredBytes = 0;
   #timeMs: number;
   #uncommitted = 0;
   #recorded: { readonly hash: KeyValueHash; readonly source: string; readonly point: Point } | undefined;
@@ -61,7 +69,8 @@ export class Replay {
   ) {
     this.#slicer = slicerOf(platform.clock);
     this.#backend = backend;
-    this.#baseCompactRevision = readScheduledCompact(backend);
+    if (applier.store.currentRevision >= (options.keepHistoryFrom ?? Infinity))
+      this.#kept = { compactRevision: readScheduledCompact(backend) };
     this.#applier = applier;
     this.#applier.beforeCompaction = () => this.checkRecordedHash();
     this.#timeMs = timeMs;
@@ -110,7 +119,10 @@ export class Replay {
       }
       const isFull =
         ++this.#uncommitted >= uncommittedMax.entries || this.#backend.bufferedBytes >= uncommittedMax.bytes;
-      if (isFull) await this.#commit();
+      if (this.#kept === undefined && store.currentRevision >= (this.#options.keepHistoryFrom ?? Infinity)) {
+        await this.#commit(true);
+        this.#kept = { compactRevision: readScheduledCompact(this.#backend) };
+      } else if (isFull) await this.#commit(false);
     }
     if (hash !== null && hash.revision <= store.currentRevision) this.#rememberHash(hash, segment.key);
   }
@@ -144,11 +156,12 @@ export class Replay {
   async finish(): Promise<void> {
     // No entry records a migration, and an older etcd refuses the storage version from before a downgrade.
     migrateToClusterVersion(this.#backend, Membership.open(this.#backend, Infinity));
-    await this.#commit();
-    if (this.#options.keepHistory !== true) return;
+    await this.#commit(true);
+    if (this.#kept === undefined) return;
+    const { compactRevision } = this.#kept;
     // The compactions were applied, because later transactions can depend on them, but their rows were not deleted.
-    if (this.#baseCompactRevision === undefined) this.#backend.delete(buckets.meta, metaKeys.scheduledCompactRevision);
-    else writeScheduledCompact(this.#backend, this.#baseCompactRevision);
+    if (compactRevision === undefined) this.#backend.delete(buckets.meta, metaKeys.scheduledCompactRevision);
+    else writeScheduledCompact(this.#backend, compactRevision);
     await this.#backend.commit();
   }
 
@@ -168,14 +181,20 @@ export class Replay {
     return job.result;
   }
 
-  async #commit(): Promise<void> {
+  async #commit(mustCompact: boolean): Promise<void> {
     const { store } = this.#applier;
     this.#uncommitted = 0;
+    this.#deferredBytes += this.#backend.bufferedBytes;
     await this.#backend.commit();
-    if (this.#options.keepHistory === true) return;
+    if (this.#kept !== undefined || store.pendingCompactions === 0) return;
+    const isTemporary = this.#options.keepHistoryFrom !== undefined;
+    const { size } = this.#backend;
+    const dueBytes = isTemporary ? size / 2 : Math.min(size * deferredShare, deferredBytesMax);
+    if (!mustCompact && this.#deferredBytes < dueBytes) return;
+    this.#deferredBytes = 0;
     const pace = this.#slicer.pace("compaction");
     while (store.pendingCompactions > 0) {
-      if (store.stepCompaction(rowsPerStep) !== "more") await this.#backend.commit();
+      if (store.stepCompaction(rowsPerStep, false) !== "more") await this.#backend.commit();
       await pace.nextSlice();
     }
   }

@@ -40,9 +40,9 @@ export class BackupDatabase {
     this.#space = space;
   }
 
-  /** @param revision - one of the span. */
-  async openSpan({ name, snapshot, summary }: Span, revision: number): Promise<Tx> {
-    const source = `${name}@${revision}`;
+  /** @param revision - one of the span. @param since - the first revision that must stay readable. */
+  async openSpan({ name, snapshot, summary }: Span, revision: number, since = 0): Promise<Tx> {
+    const source = `${name}@${since}-${revision}`;
     if (this.#loaded?.source === source) return this.#loaded.tx;
     const { platform, repository, path, report } = this.#options;
     if (summary !== undefined) {
@@ -53,7 +53,7 @@ export class BackupDatabase {
         "nearest",
       );
       if (plan.judgement.verdict === "bad") report(`Warning: ${plan.judgement.reason}`);
-      return this.openPlan(plan, source);
+      return this.openPlan(plan, since, source);
     }
     const { store } = repository;
     const judgement =
@@ -68,7 +68,7 @@ export class BackupDatabase {
     }
     // A plan for the revision might select another backup that has the same number.
     return this.#load(source, reading(revision), async () => {
-      const options = { timeline: undefined, path, keepHistory: true };
+      const options = { timeline: undefined, path, keepHistoryFrom: 0 };
       const { replay, recordProblem } = await openBase(platform, repository, snapshot, options);
       try {
         if (recordProblem !== undefined) report(`${recordProblem}; the snapshot's own SHA-256 is correct`);
@@ -95,9 +95,9 @@ export class BackupDatabase {
     return this.#load(undefined, activity, () => fetchSnapshot(platform.disk, repository, base, options));
   }
 
-  openPlan(plan: RestorePlan, source?: string): Promise<Tx> {
+  openPlan(plan: RestorePlan, since: number, source?: string): Promise<Tx> {
     const { platform, repository, path, report, onProgress } = this.#options;
-    const options = { path, keepHistory: true, onWarning: report, onProgress };
+    const options = { path, keepHistoryFrom: since, onWarning: report, onProgress };
     return this.#load(source, reading(plan.revision), () => materialize(platform, repository, plan, options));
   }
 

@@ -3,7 +3,7 @@ import { asBuffer, emptyBytes } from "../../base/bytes.ts";
 import { runToCompletion } from "../../base/steps.ts";
 import { compactRevision, newestRevision, scanBucket } from "../../offline/inspect/database.ts";
 import { type Keyed, KeySorter, type RecordFormat, type SortSpace } from "../../offline/inspect/key-sorter.ts";
-import { buckets } from "../../storage/backend/bucket.ts";
+import { buckets, type PairVisitor } from "../../storage/backend/bucket.ts";
 import { decodeRowKey, encodeRowKey } from "../../storage/backend/row-key.ts";
 import type { Tx } from "../../storage/bbolt/tx.ts";
 import { KeyValue } from "../../wire/gen/mvccpb/kv.ts";
@@ -91,13 +91,14 @@ export class FileHistory implements History {
     visit: (pair: StoredPair, row: Row, stored: Uint8Array) => void,
   ): void {
     const [first, last] = [Number(after) + 1, Number(until)];
-    scanBucket(this.#tx, buckets.key.bytes, (rowKey, stored) => {
+    const visitRow: PairVisitor = (rowKey, stored) => {
       const row = decodeRowKey(rowKey);
-      if (row.main < first || row.main > last) return row.main < first;
+      if (row.main > last) return false;
       const pair = decodeKeyValue(stored);
       if (isInRange(range, pair.key)) visit(pair, row, stored);
       return true;
-    });
+    };
+    scanBucket(this.#tx, buckets.key.bytes, visitRow, encodeRowKey(first, 0, false));
   }
 }
 

@@ -172,8 +172,9 @@ export class Names {
       return;
     }
     let oldest = cluster?.oldest ?? Infinity;
-    for (const revision of revisions?.toSorted((a, b) => Number(b - a)) ?? [await source.newest()]) {
-      const history = revision < oldest ? await archive.historyUpTo(revision) : undefined;
+    const wanted = revisions?.toSorted((a, b) => Number(b - a)) ?? [await source.newest()];
+    for (const revision of wanted) {
+      const history = revision < oldest ? await archive.historyUpTo(revision, revisions && wanted.at(-1)) : undefined;
       if (history === undefined) continue;
       oldest = history.oldest;
       yield history;

@@ -83,7 +83,7 @@ export class Past {
         `revision ${revision} is compacted (history begins at ${live?.oldest}); name a backup repository with --from`,
       );
     }
-    const history = await this.archive.historyUpTo(revision);
+    const history = await this.archive.historyUpTo(revision, revision);
     if (history?.newest === revision) return history;
     const closest = history === undefined ? "" : `; the closest earlier one is ${history.newest}`;
     throw new Error(`the repository does not contain revision ${revision}${closest}`);

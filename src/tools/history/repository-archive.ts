@@ -37,8 +37,8 @@ export interface RepositoryArchiveOptions extends BackupDatabaseOptions {
   readonly openWitness?: (() => Promise<Cluster | undefined>) | undefined;
   /** The keys that are compared with the cluster if the user may not read all keys. */
   readonly range: KeyRange;
-  /** Lifts the limit of a search for keys that the newest backup lacks. */
-  readonly searchesAll?: boolean | undefined;
+  /** Limits the search for keys that the recent backups lack. */
+  readonly searchedBytesMax?: number | undefined;
 }
 
 /** Revisions of the cluster's history, and the database that holds them. */
@@ -46,6 +46,8 @@ interface Piece {
   readonly span: Span;
   /** The revision to which the database is rebuilt. */
   readonly target: number;
+  /** The compactions up to this revision were run. */
+  readonly since: number;
   readonly oldest: number;
   readonly newest: number;
 }
@@ -63,7 +65,7 @@ const uploadWaitMs = 1_000;
 const uploadWaitsMax = 3;
 
 /** A few seconds of scanning. */
-const searchedBytesMax = 256 << 20;
+const searchedBytesDefault = 256 << 20;
 
 const allKeys = prefixRange(new Uint8Array());
 
@@ -105,13 +107,16 @@ export class RepositoryArchive implements Archive {
     return repository.timeline !== undefined || this.#clusterId !== cluster?.clusterId.toString(16);
   }
 
-  async historyUpTo(revision: bigint): Promise<History | undefined> {
+  /** @param since - the history need not begin earlier, which makes it smaller. */
+  async historyUpTo(revision: bigint, since = 0n): Promise<History | undefined> {
     const wanted = Number(revision);
     const { own } = await this.#listed();
     const tooNew = new Set<Span>();
     // Each round returns, or excludes a span or a part of one.
     for (;;) {
-      const known = this.#pieces.find(({ oldest, newest }) => oldest <= wanted && wanted <= newest);
+      const known = this.#pieces.find(
+        (piece) => piece.oldest <= wanted && wanted <= piece.newest && (piece.since <= since || piece.oldest <= since),
+      );
       if (known !== undefined) return this.#read(known, wanted);
       const usable = own.filter((span) => this.#limitOf(span) > 0);
       const endOf = (span: Span): number => this.#limitOf(span);
@@ -126,7 +131,7 @@ export class RepositoryArchive implements Archive {
       if (span === undefined) return undefined;
       if (await this.#resolveFork(span)) continue;
       const newest = Math.min(wanted, endOf(span));
-      const piece = await this.#examine(span, newest);
+      const piece = await this.#examine(span, newest, Math.min(newest, Number(since)));
       if (piece === "too new") tooNew.add(span);
       else if (piece !== "contradicted") return this.#read(piece, newest);
     }
@@ -167,7 +172,7 @@ export class RepositoryArchive implements Archive {
     });
     const wanted = new Set(ends.filter((end) => end >= first).map((end) => Math.min(end, Number(until))));
     for (const end of [...wanted].sort((a, b) => a - b)) {
-      const history = await this.historyUpTo(BigInt(end));
+      const history = await this.historyUpTo(BigInt(end), since);
       if (history !== undefined && history.newest >= first) return history;
     }
     return undefined;
@@ -182,7 +187,7 @@ export class RepositoryArchive implements Archive {
     const { cluster } = this.#options;
     const { plan, revision, name, isSuperseded } = await this.#planTime(timeMs);
     const checkpoint = revision > (cluster?.newest ?? 0n) ? undefined : await this.#readCluster(revision);
-    const history = new FileHistory(await this.#database.openPlan(plan), this.space, revision);
+    const history = new FileHistory(await this.#database.openPlan(plan, Number(revision)), this.space, revision);
     const isContinued = !isSuperseded && checkpoint !== undefined && (await leadsTo(history, checkpoint));
     if (cluster !== undefined && !isContinued) this.#doubtHistory(name);
     return history;
@@ -210,12 +215,11 @@ export class RepositoryArchive implements Archive {
   }
 
   async findAbsence(selection: KeySelection, before: bigint): Promise<Absence | undefined> {
-    // The newest backup most likely has the keys, and then a scan would only delay its replay.
-    if (this.#pieces.length === 0 || this.#traceRevision < before) return undefined;
-    const { repository, searchesAll } = this.#options;
+    if (this.#traceRevision < before) return undefined;
+    const { repository, searchedBytesMax = searchedBytesDefault } = this.#options;
     const spans = (await this.#listed()).own.filter((span) => this.#limitOf(span) > 0);
     const openBase = (base: Base): Promise<Tx> => this.#database.openBase(base);
-    const search = { repository, spans, openBase, bytesMax: searchesAll === true ? Infinity : searchedBytesMax };
+    const search = { repository, spans, openBase, bytesMax: searchedBytesMax };
     const { outcome, revision } = await findTrace(search, selection, Number(before)).catch((error: unknown) => {
       if (error instanceof InvariantError) throw error;
       // A replay avoids the object, or reports it.
@@ -305,8 +309,8 @@ export class RepositoryArchive implements Archive {
     return checkpoint;
   }
 
-  async #read({ span, target }: Piece, newest: number): Promise<History> {
-    return new FileHistory(await this.#database.openSpan(span, target), this.space, BigInt(newest));
+  async #read({ span, target, since }: Piece, newest: number): Promise<History> {
+    return new FileHistory(await this.#database.openSpan(span, target, since), this.space, BigInt(newest));
   }
 
   #limitOf(span: Span): number {
@@ -343,7 +347,7 @@ export class RepositoryArchive implements Archive {
   }
 
   /** Rebuilds the database that holds a revision, and compares it with the closest later state of the cluster's history. */
-  async #examine(span: Span, revision: number): Promise<Piece | "too new" | "contradicted"> {
+  async #examine(span: Span, revision: number, since = 0): Promise<Piece | "too new" | "contradicted"> {
     const { cluster, repository } = this.#options;
     const target = Math.max(span.from, revision);
     const limit = this.#limitOf(span);
@@ -352,7 +356,7 @@ export class RepositoryArchive implements Archive {
     // The cluster is read first, because it may be compacted while the database is rebuilt.
     const checkpoint = isKnown ? undefined : previous || (await this.#readCluster(BigInt(revision), BigInt(target)));
     const history = new FileHistory(
-      await this.#database.openSpan(span, target),
+      await this.#database.openSpan(span, target, since),
       this.space,
       BigInt(Math.min(target, limit)),
     );
@@ -375,7 +379,7 @@ export class RepositoryArchive implements Archive {
       this.#doubt(
         `${span.name} has this cluster's members, but no key confirms that it is not of an earlier installation.`,
       );
-    const piece = { span, target, oldest: Number(history.oldest), newest: Math.min(revision, limit) };
+    const piece = { span, target, since, oldest: Number(history.oldest), newest: Math.min(revision, limit) };
     this.#pieces.push(piece);
     const isOldest = history.oldest < (this.#checkpoint?.revision ?? cluster?.oldest ?? Infinity);
     if (isOldest && this.#spans?.own.length !== 1)

@@ -21,7 +21,7 @@ export interface TraceSearch {
   readonly spans: readonly Span[];
   /** The result is valid until the next call. */
   readonly openBase: (base: Base) => Promise<Tx>;
-  /** No further base is begun after this many stored bytes. */
+  /** After two bases with their changes, no further one is begun once this many stored bytes were read. */
   readonly bytesMax: number;
 }
 
@@ -39,6 +39,7 @@ export async function findTrace(search: TraceSearch, { range, filter }: KeySelec
   const { repository, openBase, bytesMax } = search;
   const isSelected = (key: Uint8Array): boolean => isInRange(range, key) && filter?.(key) !== false;
   let bytes = 0;
+  let count = 0;
   let searched = before;
   for (const span of search.spans.toSorted((a, b) => b.to - a.to)) {
     const { summary } = span;
@@ -47,7 +48,7 @@ export async function findTrace(search: TraceSearch, { range, filter }: KeySelec
     ];
     for (const [at, base] of [...bases.entries()].reverse()) {
       if (base.revision >= before && (at > 0 || (await oldestOf(repository, span, base)) >= before)) continue;
-      if (bytes >= bytesMax) return { outcome: "stopped", revision: searched };
+      if (count++ >= 2 && bytes >= bytesMax) return { outcome: "stopped", revision: searched };
       if (hasRow(await openBase(base), isSelected)) return { outcome: "found", revision: base.revision };
       bytes += base.size;
       searched = Math.min(searched, base.revision);

@@ -1,6 +1,6 @@
 /** Chooses the revision whose keys an undelete restores, and the history that can read it. */
 import type { ClusterHistory } from "../history/cluster-history.ts";
-import { type Archive, type History, historyBefore } from "../history/history.ts";
+import { type Archive, type History, historyBefore, type KeySelection } from "../history/history.ts";
 import type { Past } from "../history/past.ts";
 import { type ChangeLog, type Incarnation, joinChangeLogs, readChangeLog, type UnchangedKeys } from "./change-log.ts";
 import {
@@ -14,7 +14,7 @@ import {
 import { keyVersions } from "./key-versions.ts";
 import { findLastValues, type LastValues } from "./last-values.ts";
 import { type Extent, findExtent, laterOwnedKeys } from "./later-deletions.ts";
-import type { Scope } from "../history/scope.ts";
+import { keyText, type Scope } from "../history/scope.ts";
 
 export type Sources = Past & { readonly cluster: ClusterHistory };
 
@@ -162,9 +162,18 @@ async function findDeletion(scope: Scope, { cluster, archive, space }: Sources, 
       const members = new Set(deletion?.members.map(({ key }) => key));
       return absentKeys.some((key) => !members.has(key));
     };
+    /** The keys that older history must have to be of use, unless it is needed for another reason. */
+    const missing = (deletion: Deletion | undefined): KeySelection | undefined => {
+      if (deletedAt !== undefined) return undefined;
+      if (deletion === undefined) return scope;
+      if (scope.keys === undefined || deletion.start === "compacted" || deletion.start === "uncertain")
+        return undefined;
+      const unseen = new Set(absentKeys).difference(new Set(deletion.members.map(({ key }) => key)));
+      return { range: scope.range, filter: (key) => unseen.has(keyText(key)) };
+    };
     let unboundedAt = 0n;
     while (archive !== undefined && needsOlderHistory(select())) {
-      const older = await historyBefore(archive, log.oldest);
+      const older = await historyBefore(archive, log.oldest, missing(select()));
       if (older === undefined) break;
       if (select()?.start === "uncertain") unboundedAt = log.oldest;
       keys.push(keyVersions(space), keyVersions(space));

@@ -2,6 +2,7 @@
 import { tmpdir } from "node:os";
 import { messageOf } from "../../../base/errors.ts";
 import { parseUserTime } from "../../../base/user-time.ts";
+import { allowReplayMemory } from "../../../platform/node/heap.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
 import { mute } from "../../../platform/quiet-logger.ts";
 import { ClusterHistory } from "../../../tools/history/cluster-history.ts";
@@ -14,6 +15,7 @@ import type { Invocation } from "../../shared/command.ts";
 import { badArguments } from "../../shared/failure.ts";
 import { temporaryFilesIn } from "../../shared/snapshot-database.ts";
 import { temporaryPath, withBackups } from "../restore/backups.ts";
+import { progressPrinter } from "../restore/report.ts";
 import { archiveFlags, searchAllFlag } from "./archive-flags.ts";
 
 export interface PastOptions {
@@ -56,6 +58,7 @@ export async function withPast<Result>(
           return undefined;
         });
   const platform = createNodePlatform({ log: mute });
+  const printProgress = progressPrinter({ write: (line) => report(String(line).trimEnd()) }, platform.clock, false);
   const onWarning = (message: string): void => report(`Warning: ${message}`);
   const runningId = cluster?.clusterId.toString(16);
   return withBackups(flags, { disk: platform.disk, runningId, onWarning }, async (repository) => {
@@ -67,8 +70,12 @@ export async function withPast<Result>(
       range,
       path: temporaryPath(),
       report,
-      searchesAll: flags.changed("search-all") && flags.bool("search-all"),
-      onProgress: ({ done, total }) => terminal.progress?.show(done, total),
+      searchedBytesMax: flags.changed("search-all") && flags.bool("search-all") ? Infinity : undefined,
+      onProgress: (progress) => {
+        if (progress.phase === "changes") allowReplayMemory();
+        if (terminal.progress !== undefined) terminal.progress.show(progress.done, progress.total);
+        else printProgress(progress);
+      },
     });
     try {
       return await use(new Past({ cluster, archive, space: archive.space, nowMs }));

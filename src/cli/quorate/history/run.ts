@@ -39,22 +39,20 @@ export async function runHistory(invocation: Invocation): Promise<void> {
   // One more version, as the base of the last diff.
   const options = { limit: limit + 1, timeoutMs, before: flags.integer("before") || undefined };
   const client = await connect();
-  const key = await request.resolve(await ClusterHistory.open(client, request.firstKey, timeoutMs));
-  const recent = await readKeyHistory(client, key, options);
-  const openCluster = (): Promise<ClusterHistory> => ClusterHistory.open(client, key, timeoutMs);
+  const range = { key: request.firstKey, rangeEnd: emptyBytes };
+  const openCluster = (): Promise<ClusterHistory> => ClusterHistory.open(client, range.key, timeoutMs);
   const times = new Map<bigint, number | undefined>();
-  const history = await withPast(
-    invocation,
-    { range: { key, rangeEnd: emptyBytes }, openCluster },
-    async ({ archive }) => {
-      if (archive === undefined) return { ...recent, gaps: [] };
-      const extended = await extendKeyHistory(recent, archive, key, options);
-      // Another history may have used the revisions of the cluster's versions too.
-      const timed = extended.versions.slice(archive.selectsOtherHistory ? recent.versions.length : 0, limit);
-      for (const { revision } of timed) times.set(revision, await archive.timeOf(revision));
-      return extended;
-    },
-  );
+  const { key, ...history } = await withPast(invocation, { range, openCluster }, async (past) => {
+    const { archive } = past;
+    const key = await request.resolve(past);
+    const recent = await readKeyHistory(client, key, options);
+    if (archive === undefined) return { key, ...recent, gaps: [] };
+    const extended = await extendKeyHistory(recent, archive, key, options);
+    // Another history may have used the revisions of the cluster's versions too.
+    const timed = extended.versions.slice(archive.selectsOtherHistory ? recent.versions.length : 0, limit);
+    for (const { revision } of timed) times.set(revision, await past.timeOf(revision));
+    return { key, ...extended };
+  });
 
   const { versions, compactRevision, revision } = history;
   const described = versions

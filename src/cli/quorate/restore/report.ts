@@ -121,11 +121,11 @@ export function reportJson(report: PlanReport, result: RestoredPoint | undefined
   };
 }
 
-/** Prints a line at the end of each phase, and every few seconds before it. */
-export function progressPrinter(sink: Sink, clock: Clock): (progress: RestoreProgress) => void {
+/** Prints a line every few seconds. @param showsEnds - also at the end of each phase. */
+export function progressPrinter(sink: Sink, clock: Clock, showsEnds = true): (progress: RestoreProgress) => void {
   let printedMs = clock.monotonic();
   return ({ phase, done, total }) => {
-    if (done < total && clock.monotonic() - printedMs < progressIntervalMs) return;
+    if ((done < total || !showsEnds) && clock.monotonic() - printedMs < progressIntervalMs) return;
     printedMs = clock.monotonic();
     const percent = `${Math.floor((100 * done) / total)}%`;
     sink.write(

@@ -4,6 +4,7 @@ import { formatTime } from "../../../backup/repository/repository.ts";
 import { messageOf } from "../../../base/errors.ts";
 import { parseUserTime, type UserTime } from "../../../base/user-time.ts";
 import { checkUrls, parseUrlsMap } from "../../../membership/peer-urls.ts";
+import { allowReplayMemory } from "../../../platform/node/heap.ts";
 import { createNodePlatform } from "../../../platform/node/index.ts";
 import type { Platform } from "../../../platform/platform.ts";
 import { quiet } from "../../../platform/quiet-logger.ts";
@@ -65,6 +66,7 @@ async function restore(platform: Platform, { flags, terminal }: Invocation): Pro
       terminal.output.write(planText(report) + (isDryRun ? "Dry run: nothing was changed.\n" : ""));
     terminal.flush();
     for (const warning of [...plan.warnings, ...bumpWarnings]) onWarning(warning);
+    if (plan.segments > 0) allowReplayMemory();
     const onProgress = progressPrinter(terminal.error, platform.clock);
     const result = isDryRun
       ? undefined

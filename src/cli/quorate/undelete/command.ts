@@ -1,7 +1,7 @@
 /** `quorate undelete`. The decoder is loaded only when the command runs. */
 import type { Command } from "../../shared/command.ts";
 import { encryptionConfigFlag } from "../get/value-flags.ts";
-import { archiveFlags } from "../history/archive-flags.ts";
+import { archiveFlags, searchAllFlag } from "../history/archive-flags.ts";
 import { scopeFlags } from "../history/scope-flags.ts";
 
 export const undeleteCommand: Command = {
@@ -64,6 +64,7 @@ and can be repeated after an interruption.`,
     },
     encryptionConfigFlag,
     ...archiveFlags,
+    searchAllFlag,
   ],
   run: async (invocation) => (await import("./run.ts")).runUndelete(invocation),
 };
