@@ -5,11 +5,16 @@ import { join } from "node:path";
 import * as fc from "fast-check";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { parse, stringify } from "yaml";
+import { closeClients } from "../../src/cli/etcdctl/connect.ts";
+import { program } from "../../src/cli/quorate/program.ts";
 import { isObject, type JsonObject, jsonText, parseJson } from "../../src/tools/kubernetes/json.ts";
 import { manifestOf } from "../../src/tools/kubernetes/manifest.ts";
+import { parseRegistryKey } from "../../src/tools/kubernetes/registry-key.ts";
+import { builtInResources, resourcesNamed } from "../../src/tools/kubernetes/resources.ts";
 import type { KubeObject } from "../kubernetes/api-client.ts";
 import { retryUntil } from "../kubernetes/retry-until.ts";
-import { program, removeFolder, runAsync, type RunResult, temporaryFolder } from "../support/process.ts";
+import { runInProcess } from "../support/command-line.ts";
+import { removeFolder, temporaryFolder } from "../support/process.ts";
 import { ControlPlane } from "./control-plane.ts";
 import { widgetDefinition } from "./shop.ts";
 
@@ -55,9 +60,12 @@ function encryptionConfig(): string {
   return stringify({ apiVersion: "apiserver.config.k8s.io/v1", kind: "EncryptionConfiguration", resources });
 }
 
+async function run(...args: string[]): Promise<{ exit: number; stdout: string; stderr: string }> {
+  const result = await runInProcess(program, [...args, ...plane.members.clientFlags]).finally(closeClients);
+  return { exit: result.exit, stdout: result.stdout.toString(), stderr: result.stderr.toString() };
+}
+
 const quorate = (...args: string[]): Promise<string> => plane.members.run("quorate", ...args);
-const run = (...args: string[]): Promise<RunResult> =>
-  runAsync(program("quorate"), [...args, ...plane.members.clientFlags]);
 const kubectl = (input: string, ...args: string[]): Promise<string> => plane.kubectl([...args, "-n", "shop"], input);
 
 async function served(): Promise<JsonObject[]> {
@@ -94,6 +102,82 @@ beforeAll(async () => {
 afterAll(async () => {
   await plane?.stop();
   removeFolder(folder);
+});
+
+test("every name that the API server announces leads to the keys of its objects", async () => {
+  interface Announced {
+    readonly name: string;
+    readonly singularName: string;
+    readonly kind: string;
+    readonly group?: string;
+    readonly namespaced: boolean;
+    readonly shortNames?: string[];
+  }
+  const { resources } = JSON.parse(await plane.kubectl(["api-resources", "--verbs=watch", "-o", "json"])) as {
+    resources: Announced[];
+  };
+  const paths = new Set(["ranges", "example.com/widgets", "example.org/widgets"]);
+  for (const { name, singularName, kind, group = "", namespaced, shortNames = [] } of resources) {
+    if (name === "widgets") continue;
+    for (const type of [name, singularName, kind, `${kind}.${group}`, ...shortNames]) {
+      expect(resourcesNamed(type, builtInResources()), type).toMatchObject([
+        { plural: name, isNamespaced: namespaced },
+      ]);
+    }
+    paths.add(resourcesNamed(name, builtInResources())[0].path);
+  }
+  const keys = (await quorate("get", "--prefix", "/clusters/one/", "--keys-only")).trim().split("\n");
+  expect(keys.filter((key) => !paths.has(parseRegistryKey(key, "/clusters/one")?.resource ?? ""))).toEqual([]);
+
+  for (const { apiVersion, kind, metadata } of (await served()) as unknown as KubeObject[]) {
+    const name = `${kind}.${apiVersion?.split("/").slice(0, -1).join("")}/${metadata.name}`;
+    const place = metadata.namespace === undefined ? [] : ["-n", metadata.namespace];
+    expect((await run("get", name, ...place, decrypting)).stdout, name).toContain(`uid: ${metadata.uid}`);
+  }
+  expect(await quorate("get", "wg/lever")).toContain("example.org/widgets/lever");
+  expect((await run("get", "widget/gear", "-n", "shop")).stderr).toContain("is ambiguous");
+});
+
+test("values of all three ciphers are decrypted, a Secret stays masked, and a wrong key is an error", async () => {
+  const wrong = join(folder, "wrong.yaml");
+  writeFileSync(wrong, encryptionConfig());
+  const ciphers = {
+    "secret/login": "aescbc",
+    "cm/settings": "aesgcm",
+    "cj/report": "aesgcm",
+    "widget.example.com/gear": "secretbox",
+  };
+  for (const [name, cipher] of Object.entries(ciphers)) {
+    expect((await run("get", name, "-n", "shop")).stdout).toContain(`encrypted at rest (${cipher}, key key1)`);
+    expect((await run("get", name, "-n", "shop", decrypting)).stdout).toContain("\n  namespace: shop\n");
+    const failed = await run("get", name, "-n", "shop", "--show-secrets", `--encryption-config=${wrong}`);
+    expect(failed).toMatchObject({ exit: 1, stderr: expect.stringContaining(`the ${cipher} key named key1`) });
+    expect(failed.stdout).toMatch(/^(#.*\n)+$/);
+  }
+  const login = ["secret/login", "-n", "shop", decrypting];
+  for (const command of [["get"], ["get", "-w", "json"], ["history"], ["changes", "--diff"]]) {
+    expect((await run(...command, ...login)).stdout).not.toMatch(/hunter2|aHVudGVyMg/);
+    expect((await run(...command, ...login, "--show-secrets")).stdout).toContain("aHVudGVyMg");
+  }
+  const stderr = expect.stringContaining("--show-secrets");
+  expect(await run("get", "-w", "manifest", ...login)).toMatchObject({ exit: 1, stdout: "", stderr });
+});
+
+test("--kind selects by the same names, within a namespace or everywhere", async () => {
+  const changed = async (...flags: string[]): Promise<string[]> => {
+    const { stdout } = await run("changes", "-w", "json", ...flags);
+    return Array.from(stdout.matchAll(/"key":"\/clusters\/one\/([^"]+)"/g), ([, key]) => key).sort();
+  };
+  expect(await changed("--kind=no,ing", "--kind=wg")).toEqual([
+    "example.org/widgets/lever",
+    "ingress/shop/web",
+    "minions/one",
+  ]);
+  expect(await changed("--kind=Endpoints,rc,no", "-n", "shop")).toEqual([
+    "controllers/shop/old",
+    "services/endpoints/shop/db",
+  ]);
+  expect(await changed("--kind=svc", "-n", "default")).toEqual(["services/specs/default/kubernetes"]);
 });
 
 /** What users set. Applying a manifest to an existing object must leave it unchanged. */
@@ -225,4 +309,14 @@ test("manifests apply to the objects, recreate them after a deletion, and apply 
   await kubectl(manifests, "apply", "-f", "-");
   await replace();
   expect((await served()).map(contentOf)).toEqual(after.map(contentOf));
+});
+
+test("a deleted object is named in history and undelete", async () => {
+  await kubectl("", "delete", "deploy/web", "ing/web", "sc/fast");
+  expect(await quorate("history", "deploy/web", "-n", "shop")).toMatch(/^revision \d+.*deleted/);
+  await quorate("undelete", "deploy/web", "-n", "shop", "--yes");
+  await quorate("undelete", "--key=sc/fast", "--yes");
+  await expect(kubectl("", "get", "ing/web")).rejects.toThrow("not found");
+  await quorate("undelete", "--kind=ing", "-n", "shop", "--yes");
+  await kubectl("", "get", "deploy/web", "ing/web", "sc/fast");
 });

@@ -1,11 +1,9 @@
-import { deflateRawSync } from "node:zlib";
 import { encode } from "cborg";
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { parse } from "yaml";
 import { fullOr } from "../../../test/support/counts.ts";
-import { message, protobufObject } from "../../../test/support/kubernetes-values.ts";
-import { updateCrc32c } from "../../base/crc32c.ts";
+import { compressed, frame, message, protobufObject } from "../../../test/support/kubernetes-values.ts";
 import { terminalText } from "../../base/terminal-text.ts";
 import { diffText, diffValues, formatDiff } from "./diff.ts";
 import { jsonText } from "./json.ts";
@@ -13,17 +11,6 @@ import { type StoredValue, viewValue } from "./view.ts";
 
 function stored(value: Uint8Array | string, key = "/registry/things/a/b"): StoredValue {
   return { key: Buffer.from(key), value: Buffer.from(value), modRevision: 42n };
-}
-
-function frame(algorithm: number, body: Uint8Array): Buffer {
-  const head = Buffer.from([0, 0x6b, 0x38, 0x73, algorithm]);
-  const checksum = Buffer.alloc(4);
-  checksum.writeUInt32LE(updateCrc32c(updateCrc32c(0, head), body));
-  return Buffer.concat([head, checksum, body]);
-}
-
-function compressed(value: Uint8Array, declared = value.length): Buffer {
-  return frame(1, Buffer.concat([message([1, declared]).subarray(1), deflateRawSync(value)]));
 }
 
 const metadata = message([1, "web"], [2, ""], [3, "shop"], [7, 0], [8, message([1, 1_700_000_000], [2, 0])]);
