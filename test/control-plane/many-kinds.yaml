@@ -18,7 +18,12 @@ items:
               readinessProbe: { httpGet: { port: 80 } }
           securityContext: { runAsUser: 0 }
           volumes: [{ name: scratch, emptyDir: {} }]
-  - { apiVersion: apps/v1, kind: DaemonSet, metadata: { name: agent }, spec: { selector: *selector, template: *template } }
+  - {
+      apiVersion: apps/v1,
+      kind: DaemonSet,
+      metadata: { name: agent },
+      spec: { selector: *selector, template: *template },
+    }
   - apiVersion: apps/v1
     kind: StatefulSet
     metadata: { name: db }
@@ -42,12 +47,22 @@ items:
       manualSelector: true
       selector: *selector
       template: { metadata: { labels: { app: web } }, spec: { restartPolicy: Never, containers: *containers } }
-  - { apiVersion: batch/v1, kind: CronJob, metadata: { name: report }, spec: { schedule: "@daily", jobTemplate: { spec: *job } } }
+  - {
+      apiVersion: batch/v1,
+      kind: CronJob,
+      metadata: { name: report },
+      spec: { schedule: "@daily", jobTemplate: { spec: *job } },
+    }
   - { apiVersion: v1, kind: Pod, metadata: { name: scheduled }, spec: { containers: *containers } }
   - { apiVersion: v1, kind: Pod, metadata: { name: pinned }, spec: { nodeName: one, containers: *containers } }
   - { apiVersion: v1, kind: Service, metadata: { name: web }, spec: { ports: [{ port: 80 }] } }
   - { apiVersion: v1, kind: Service, metadata: { name: headless }, spec: { clusterIP: None } }
-  - { apiVersion: v1, kind: Service, metadata: { name: external }, spec: { type: ExternalName, externalName: example.invalid } }
+  - {
+      apiVersion: v1,
+      kind: Service,
+      metadata: { name: external },
+      spec: { type: ExternalName, externalName: example.invalid },
+    }
   - apiVersion: v1
     kind: Service
     metadata: { name: chosen }
@@ -56,7 +71,12 @@ items:
     kind: Service
     metadata: { name: balanced }
     spec: { type: LoadBalancer, externalTrafficPolicy: Local, ports: [{ port: 443, targetPort: https }] }
-  - { apiVersion: v1, kind: Endpoints, metadata: { name: db }, subsets: [{ addresses: [{ ip: 192.0.2.1 }], ports: [{ port: 80 }] }] }
+  - {
+      apiVersion: v1,
+      kind: Endpoints,
+      metadata: { name: db },
+      subsets: [{ addresses: [{ ip: 192.0.2.1 }], ports: [{ port: 80 }] }],
+    }
   - apiVersion: discovery.k8s.io/v1
     kind: EndpointSlice
     metadata: { name: db }
@@ -66,20 +86,48 @@ items:
     kind: Ingress
     metadata: { name: web }
     spec: { defaultBackend: { service: { name: web, port: { number: 80 } } } }
-  - { apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: { name: open }, spec: { podSelector: {}, ingress: [{}] } }
+  - {
+      apiVersion: networking.k8s.io/v1,
+      kind: NetworkPolicy,
+      metadata: { name: open },
+      spec: { podSelector: {}, ingress: [{}] },
+    }
   - { apiVersion: v1, kind: PersistentVolumeClaim, metadata: { name: data }, spec: *claim }
   - apiVersion: v1
     kind: PersistentVolume
     metadata: { name: disk }
     spec: { accessModes: [ReadWriteOnce], capacity: { storage: 1Gi }, hostPath: { path: /data } }
   - { apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: { name: fast }, provisioner: example.com/disk }
-  - { apiVersion: storage.k8s.io/v1, kind: VolumeAttributesClass, metadata: { name: gold }, driverName: example.com, parameters: { a: b } }
-  - { apiVersion: v1, kind: ConfigMap, metadata: { name: settings }, data: { mode: "on" }, binaryData: { raw: AP8= }, immutable: true }
+  - {
+      apiVersion: storage.k8s.io/v1,
+      kind: VolumeAttributesClass,
+      metadata: { name: gold },
+      driverName: example.com,
+      parameters: { a: b },
+    }
+  - {
+      apiVersion: v1,
+      kind: ConfigMap,
+      metadata: { name: settings },
+      data: { mode: "on" },
+      binaryData: { raw: AP8= },
+      immutable: true,
+    }
   - { apiVersion: v1, kind: Secret, metadata: { name: login }, stringData: { password: hunter2, empty: "" } }
   - { apiVersion: v1, kind: ServiceAccount, metadata: { name: robot }, automountServiceAccountToken: false }
-  - { apiVersion: v1, kind: ResourceQuota, metadata: { name: limit }, spec: { hard: { count/leases.coordination.k8s.io: "9" } } }
+  - {
+      apiVersion: v1,
+      kind: ResourceQuota,
+      metadata: { name: limit },
+      spec: { hard: { count/leases.coordination.k8s.io: "9" } },
+    }
   - { apiVersion: v1, kind: Node, metadata: { name: one }, spec: { unschedulable: true } }
-  - { apiVersion: rbac.authorization.k8s.io/v1, kind: Role, metadata: { name: "app:reader" }, rules: [{ apiGroups: [""], resources: [pods], verbs: [get] }] }
+  - {
+      apiVersion: rbac.authorization.k8s.io/v1,
+      kind: Role,
+      metadata: { name: "app:reader" },
+      rules: [{ apiGroups: [""], resources: [pods], verbs: [get] }],
+    }
   - apiVersion: rbac.authorization.k8s.io/v1
     kind: RoleBinding
     metadata: { name: reader }
@@ -88,8 +136,18 @@ items:
   - apiVersion: autoscaling/v2
     kind: HorizontalPodAutoscaler
     metadata: { name: web }
-    spec: { maxReplicas: 3, scaleTargetRef: { apiVersion: apps/v1, kind: Deployment, name: web }, behavior: { scaleDown: { stabilizationWindowSeconds: 0 } } }
-  - { apiVersion: policy/v1, kind: PodDisruptionBudget, metadata: { name: web }, spec: { maxUnavailable: 0, selector: {} } }
+    spec:
+      {
+        maxReplicas: 3,
+        scaleTargetRef: { apiVersion: apps/v1, kind: Deployment, name: web },
+        behavior: { scaleDown: { stabilizationWindowSeconds: 0 } },
+      }
+  - {
+      apiVersion: policy/v1,
+      kind: PodDisruptionBudget,
+      metadata: { name: web },
+      spec: { maxUnavailable: 0, selector: {} },
+    }
   - { apiVersion: scheduling.k8s.io/v1, kind: PriorityClass, metadata: { name: zero }, value: 0 }
   - { apiVersion: resource.k8s.io/v1, kind: DeviceClass, metadata: { name: gpu }, spec: {} }
   - apiVersion: resource.k8s.io/v1
@@ -100,7 +158,14 @@ items:
     kind: ValidatingAdmissionPolicy
     metadata: { name: always }
     spec:
-      matchConstraints: { resourceRules: [{ apiGroups: [none.example], apiVersions: [v1], operations: [CREATE], resources: [things] }] }
+      matchConstraints:
+        { resourceRules: [{ apiGroups: [none.example], apiVersions: [v1], operations: [CREATE], resources: [things] }] }
       validations: [{ expression: "true" }]
-  - { apiVersion: example.com/v1, kind: Widget, metadata: { name: gear }, spec: { ratio: 0.5, count: 9007199254740993 }, status: { note: data } }
+  - {
+      apiVersion: example.com/v1,
+      kind: Widget,
+      metadata: { name: gear },
+      spec: { ratio: 0.5, count: 9007199254740993 },
+      status: { note: data },
+    }
   - { apiVersion: example.org/v2, kind: Widget, metadata: { name: lever }, spec: { size: 1 } }

@@ -80,7 +80,13 @@ beforeAll(async () => {
   writeFileSync(config, encryptionConfig());
   plane = await ControlPlane.start({
     apiServerFlags: ["--etcd-prefix=/clusters/one", `--encryption-provider-config=${config}`],
-    controllers: ["persistentvolume-binder", "pvc-protection", "pv-protection", "resourcequota"],
+    controllers: [
+      "persistentvolume-binder",
+      "pvc-protection",
+      "pv-protection",
+      "volumeattributesclass-protection-controller",
+      "resourcequota",
+    ],
   });
   for (const definition of [widgetDefinition, otherDefinition]) {
     await plane.api.create("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition);
@@ -152,6 +158,9 @@ test("values of all three ciphers are decrypted, a Secret stays masked, and a wr
     expect((await run("get", name, "-n", "shop", decrypting)).stdout).toContain("\n  namespace: shop\n");
     const failed = await run("get", name, "-n", "shop", "--show-secrets", `--encryption-config=${wrong}`);
     expect(failed).toMatchObject({ exit: 1, stderr: expect.stringContaining(`the ${cipher} key named key1`) });
+    for (const command of ["history", "changes"]) {
+      expect((await run(command, name, "-n", "shop", `--encryption-config=${wrong}`)).stderr).toContain("is wrong");
+    }
     expect(failed.stdout).toMatch(/^(#.*\n)+$/);
   }
   const login = ["secret/login", "-n", "shop", decrypting];
@@ -237,7 +246,7 @@ test("a definition, which is stored in v1beta1, has the manifest of v1", async (
 
 test("kubectl reads every string of a manifest as it is stored", async () => {
   const pieces = [
-    ..."0178_+-.:eExXoObB~yn=<#%!&*|>'\" \t\n\r\u0085\u2028\ufeffé",
+    ..."0178_+-.:eExXoObB~yn=<#%!&*|>'\" \t\n\r\u0085\u2028\ufeff\ufffeé",
     "inf",
     "NaN",
     "null",
@@ -286,7 +295,7 @@ test("manifests apply to the objects, recreate them after a deletion, and apply 
   await replace();
   expect((await served()).map(contentOf)).toEqual(before.map(contentOf));
 
-  await kubectl("", "delete", "-f", objects, "--cascade=background", "--force", "--grace-period=0");
+  await kubectl("", "delete", "-f", objects, "--cascade=background", "--force", "--grace-period=0", "--timeout=60s");
   const { clusterIP, ports } = before.find(({ spec }) => isObject(spec) && spec["type"] === "LoadBalancer")![
     "spec"
   ] as JsonObject;

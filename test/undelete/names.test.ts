@@ -59,12 +59,12 @@ test("a key that looks like a name stays a key, also beside an object of that na
 });
 
 test("a deleted key that only the backup has stays a key", async () => {
-  const { client, quorate, repository, play, addCluster, remove, compact, selected } = await start();
+  const { client, quorate, repository, play, addCluster, remove, selected } = await start();
   await addCluster("/registry");
   await put(client, "node/1", "plain");
   await play("save");
   await remove("node/1");
-  await compact();
+  await play("other=1 compact save other=2 compact save other=3 compact");
   expect(await selected("node/1", `--from=${repository}`)).toBe("node/1");
   await quorate("undelete", "node/1", "--yes", `--from=${repository}`);
   expect(await get(client, "node/1")).toBe("plain");
@@ -126,7 +126,7 @@ test("a deleted definition is found in the cluster's history, in a snapshot and 
   const file = join(folder, "snapshot.db");
   writeFileSync(file, await snapshot("save"));
   await compact();
-  await play("later=1");
+  await play("later=1 save later=2 compact");
 
   const name = ["wg/gear", "-n", "shop"];
   expect(await selected(...name)).toContain("use PLURAL.GROUP");

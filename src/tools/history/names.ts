@@ -21,7 +21,7 @@ import {
 } from "../kubernetes/resources.ts";
 import { ClusterHistory } from "./cluster-history.ts";
 import { findLayout, type LayoutHints, SeveralClustersError } from "./find-layout.ts";
-import { type History, historyBefore, type KeyRange, prefixRange } from "./history.ts";
+import { type History, historyBefore, type KeyRange, type KeySelection, prefixRange } from "./history.ts";
 import { Past } from "./past.ts";
 import { keyBytes, keyText } from "./scope.ts";
 
@@ -49,6 +49,7 @@ export class Names {
   /** By type, whether its words are keys. */
   readonly #areKeys = new Map<string, Promise<boolean>>();
   readonly #resources = new Map<string, Resource>();
+  readonly #seenDefinitions = new Set<string>();
   #layout: Promise<Layout> | undefined;
   #hasUnreadDefinitions = false;
 
@@ -78,7 +79,11 @@ export class Names {
 
   /** @param type - as kubectl accepts it. @throws {Error} for an unknown or ambiguous type. */
   async resource(type: string): Promise<Resource> {
-    for await (const history of this.#histories()) {
+    const filter = (key: Uint8Array): boolean => !this.#seenDefinitions.has(keyText(key));
+    for await (const history of this.#histories({
+      range: prefixRange(keyBytes(await this.#definitionsPrefix())),
+      filter,
+    })) {
       const resource = await this.#findResource(type, history);
       if (resource !== undefined) return resource;
     }
@@ -103,8 +108,9 @@ export class Names {
       return true;
     }
     let resource: Resource | undefined;
-    for await (const history of this.#histories()) {
-      if (await hadKeys(history, prefixRange(keyBytes(`${type}/`)))) {
+    const range = prefixRange(keyBytes(`${type}/`));
+    for await (const history of this.#histories({ range })) {
+      if (await hadKeys(history, range)) {
         if (resourcesNamed(type, builtInResources()).length > 0) {
           report(`${word} is read as a key, because keys begin with ${type}/. With --namespace it names an object.`);
         }
@@ -112,7 +118,7 @@ export class Names {
       }
       resource ??= await this.#findResource(type, history);
       const key = resource && keyBytes(await this.#objectKey(resource, undefined, name));
-      if (key !== undefined && (await hasKeys(history, { key, rangeEnd: emptyBytes }))) return false;
+      if (key !== undefined && (await hadKeys(history, { key, rangeEnd: emptyBytes }))) return false;
     }
     if (resource === undefined) report(`${word} is read as a key, because ${this.#unknown(type)}.`);
     return resource === undefined;
@@ -130,12 +136,13 @@ export class Names {
     const builtIn = resourcesNamed(type, builtInResources()).at(0);
     if (this.#resources.has(type)) return this.#resources.get(type);
     if (builtIn !== undefined && !builtIn.shortNames.includes(word)) return builtIn;
-    const base = `${(await this.layout()).etcdPrefix}/${definitionsPath}/`;
+    const base = await this.#definitionsPrefix();
     const defined = new Map<string, Resource>();
     const add = (kv: KeyValue): void => {
       const decoded = decodeStored(kv, this.#options.decryptor);
       const [key, object] = [keyText(kv.key), "object" in decoded ? decoded.object : undefined];
       this.#hasUnreadDefinitions ||= decoded.format === "encrypted";
+      this.#seenDefinitions.add(key);
       defined.set(key, customResource(key.slice(base.length), object));
     };
     const matches = (): Resource[] => resourcesNamed(type, [...defined.values()]);
@@ -151,6 +158,10 @@ export class Names {
     return found;
   }
 
+  async #definitionsPrefix(): Promise<string> {
+    return `${(await this.layout()).etcdPrefix}/${definitionsPath}/`;
+  }
+
   #unknown(type: string): string {
     const advice = this.#hasUnreadDefinitions
       ? "some definitions are encrypted, so pass --encryption-config or use the plural"
@@ -158,23 +169,28 @@ export class Names {
     return `no resource type is named ${type}; ${advice}`;
   }
 
-  /** Newest first. One from a backup is rebuilt when it is requested. */
-  async *#histories(): AsyncIterable<History> {
-    const { source, revisions } = this.#options;
+  /** Newest first. One from a backup is rebuilt when it is requested. @param missing - older backups are read only for these. */
+  async *#histories(missing?: KeySelection): AsyncIterable<History> {
+    const { source, revisions = [] } = this.#options;
     if (!(source instanceof Past)) return yield* [source].flat();
     const { archive } = source;
     const cluster = archive?.selectsOtherHistory === true ? undefined : source.cluster;
     if (cluster !== undefined) yield cluster;
     if (archive === undefined) return;
-    if (revisions === undefined && cluster !== undefined) {
-      const history = await historyBefore(archive, cluster.oldest);
-      if (history !== undefined) yield history;
+    if (revisions.length === 0 && cluster !== undefined) {
+      for (let history = await historyBefore(archive, cluster.oldest); history !== undefined;) {
+        yield history;
+        // The archive's note on absent keys is for the command's own search.
+        const { ignored } = archive;
+        history = await historyBefore(archive, history.oldest, missing);
+        archive.ignored = ignored;
+      }
       return;
     }
     let oldest = cluster?.oldest ?? Infinity;
-    const wanted = revisions?.toSorted((a, b) => Number(b - a)) ?? [await source.newest()];
-    for (const revision of wanted) {
-      const history = revision < oldest ? await archive.historyUpTo(revision, revisions && wanted.at(-1)) : undefined;
+    const wanted = revisions.toSorted((a, b) => Number(b - a));
+    for (const revision of wanted.length > 0 ? wanted : [await source.newest()]) {
+      const history = revision < oldest ? await archive.historyUpTo(revision, wanted.at(-1)) : undefined;
       if (history === undefined) continue;
       oldest = history.oldest;
       yield history;

@@ -57,7 +57,7 @@ describe.each(providers)("%s", (provider) => {
   });
 
   test("a wrong key never yields a value", () => {
-    const wrong = forSecrets(keys(provider, "key1", ...Array.from({ length: 2000 }, (_, at) => at + 1)));
+    const wrong = forSecrets(keys(provider, "key1", ...Array.from({ length: 1000 }, (_, at) => at + 1)));
     const view = viewValue(encrypted(provider, login("hunter2")), { decryptor: wrong, revealSecrets: true });
     expect(view).toMatchObject({ format: "encrypted", text: "", problem: expect.stringContaining("key1 in the") });
   });

@@ -53,6 +53,7 @@ interface Rule {
 const identity: Encryption = { provider: "identity", keyName: "" };
 const header = /^k8s:enc:([a-z]+):(v\d+):([^:]{0,200}):/;
 const headerBytesMax = 256;
+const problemsMax = 20;
 
 /** Undefined for a value that is not encrypted. */
 export function encryptionOf(stored: Uint8Array): Encryption | undefined {
@@ -64,7 +65,10 @@ export function encryptionOf(stored: Uint8Array): Encryption | undefined {
 }
 
 export class Decryptor {
+  /** Receives each distinct reason why a value other than a KMS's was not decrypted. */
+  onProblem: ((problem: string) => void) | undefined;
   readonly #rules: readonly Rule[];
+  readonly #reported = new Set<string>();
 
   /** @param text - YAML or JSON. @throws {Error} for an invalid file. */
   constructor(text: string) {
@@ -108,6 +112,10 @@ export class Decryptor {
       } catch {
         problem = `the ${provider} key named ${key.keyName} in the encryption configuration is wrong, or the value is corrupt`;
       }
+    }
+    if (!this.#reported.has(problem) && this.#reported.size < problemsMax) {
+      this.#reported.add(problem);
+      this.onProblem?.(problem);
     }
     return { problem, isOpaque: false };
   }

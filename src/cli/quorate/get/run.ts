@@ -1,5 +1,6 @@
 /** Reads and prints the keys of `quorate get`, one at a time. */
 import { emptyBytes } from "../../../base/bytes.ts";
+import { counted } from "../../../base/counted.ts";
 import { type History, type KeyRange, prefixRange } from "../../../tools/history/history.ts";
 import { jsonText } from "../../../tools/kubernetes/json.ts";
 import { type ValueView, viewValue } from "../../../tools/kubernetes/view.ts";
@@ -52,14 +53,13 @@ async function print(history: History, range: KeyRange, { flags, terminal }: Inv
   const limit = Number(flags.integer("limit")) || Infinity;
   let count = 0;
   let more = false;
+  let undecrypted = 0;
   const failures: string[] = [];
   for await (const kv of history.read(range, revision, { keysOnly, keysWanted: limit + 1 })) {
     if ((more = count >= limit)) break;
     const isManifest = flags.text("write-out") === "manifest";
     const view = keysOnly || isManifest ? undefined : viewValue(kv, viewOptions(flags));
-    if (view?.format === "encrypted" && view.problem !== undefined) {
-      failures.push(`cannot decrypt ${shownKey(kv.key)}: ${view.problem}`);
-    }
+    if (view?.format === "encrypted" && view.problem !== undefined) undecrypted++;
     if (isManifest) failures.push(...printManifest(kv, viewOptions(flags), terminal));
     else if (isJson) {
       const fields = jsonText({ ...keyFields(kv.key), ...(view && valueFields(kv, view)) });
@@ -70,6 +70,7 @@ async function print(history: History, range: KeyRange, { flags, terminal }: Inv
   }
   if (isJson) terminal.output.write(`${count === 0 ? `{"revision":${revision},"kvs":[` : ""}],"more":${more}}\n`);
   else if (more) terminal.error.write("More keys exist; raise --limit to see them.\n");
+  if (undecrypted > 0) throw new Error(`${counted(undecrypted, "value")} could not be decrypted`);
   if (failures.length > 0) throw new Error(failures.join("\n"));
   if (count === 0 && !flags.bool("prefix")) {
     const advice = '--prefix shows the keys below it, and "quorate history" its earlier versions';

@@ -53,6 +53,7 @@ export function readNameFlags({ flags, terminal }: Invocation, words: readonly s
     : undefined;
   const decryptor = decryptorOf(flags);
   const report = (message: string): void => terminal.error.write(`${message}\n`);
+  if (decryptor !== undefined) decryptor.onProblem = (problem) => report(`Warning: ${problem}.`);
   const hints = { etcdPrefix, key: words.find((word) => !mayBeName(word)) };
   return {
     namespace,
