@@ -96,7 +96,7 @@ beforeAll(async () => {
   await retryUntil("the objects are created", () => kubectl(readFileSync(objects, "utf8"), "apply", "-f", "-"));
   const pod = "/api/v1/namespaces/shop/pods/scheduled";
   await plane.api.do("POST", `${pod}/binding`, { metadata: { name: "scheduled" }, target: { name: "one" } });
-  const debugged = (await plane.api.do("GET", pod)) as KubeObject & { spec: object };
+  const debugged = await plane.api.do("GET", pod);
   const ephemeralContainers = [{ name: "debug", image: "example.invalid/shell" }];
   await plane.api.do("PUT", `${pod}/ephemeralcontainers`, {
     ...debugged,
@@ -246,7 +246,7 @@ test("a definition, which is stored in v1beta1, has the manifest of v1", async (
 
 test("kubectl reads every string of a manifest as it is stored", async () => {
   const pieces = [
-    ..."0178_+-.:eExXoObB~yn=<#%!&*|>'\" \t\n\r\u0085\u2028\ufeff\ufffeé",
+    ...Array.from("0178_+-.:eExXoObB~yn=<#%!&*|>'\" \t\n\r\u0085\u2028\ufeff\ufffeé"),
     "inf",
     "NaN",
     "null",

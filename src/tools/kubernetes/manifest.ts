@@ -1,5 +1,6 @@
 /** Turns a stored object into a manifest that the API server accepts: in a served version, without what the cluster assigned. */
 import { arrayAt, fieldAt, isObject, type Json, type JsonObject, stringAt } from "./json.ts";
+import { messageNamed } from "./schema.ts";
 import { inServedVersion } from "./served-version.ts";
 
 type Path = readonly string[];
@@ -37,6 +38,8 @@ export function manifestOf(object: JsonObject, live?: JsonObject): JsonObject {
   let manifest = inServedVersion(object);
   const isSame = live !== undefined && stringAt(live, "metadata", "uid") === stringAt(object, "metadata", "uid");
   if (!isSame && isKind(object, "v1", "Service")) manifest = withoutAllocations(manifest);
+  // The status of a custom resource without that subresource is ordinary data.
+  if (isBuiltIn(object)) manifest = withField(manifest, ["status"], undefined);
   for (const path of neverSent) manifest = withField(manifest, path, undefined);
   for (const path of [...identity, ...assignedFields(object)])
     manifest = withField(manifest, path, fieldAt(live, ...path));
@@ -55,8 +58,7 @@ export function manifestOf(object: JsonObject, live?: JsonObject): JsonObject {
 
 /** What the API server and the controllers set, and either reject or misread in another object. */
 function assignedFields(object: JsonObject): Path[] {
-  // The status of a custom resource without that subresource is ordinary data.
-  const paths: Path[] = isSetByClient(object, "f:status") ? [] : [["status"]];
+  const paths: Path[] = isBuiltIn(object) || isSetByClient(object, "f:status") ? [] : [["status"]];
   if (isKind(object, "apps/v1", "Deployment")) paths.push(annotation("deployment.kubernetes.io/revision"));
   if (isKind(object, "apps/v1", "DaemonSet")) paths.push(annotation("deprecated.daemonset.template.generation"));
   if (isKind(object, "batch/v1", "Job") && fieldAt(object, "spec", "manualSelector") !== true) {
@@ -106,6 +108,10 @@ function isSetByClient(object: JsonObject, ...fields: string[]): boolean {
   return arrayAt(object, "metadata", "managedFields").some(
     (entry) => stringAt(entry, "subresource") === "" && fieldAt(entry, "fieldsV1", ...fields) !== undefined,
   );
+}
+
+function isBuiltIn(object: JsonObject): boolean {
+  return messageNamed(`${stringAt(object, "apiVersion")}.${stringAt(object, "kind")}`) !== undefined;
 }
 
 function isKind(object: JsonObject, apiVersion: string, kind: string): boolean {
