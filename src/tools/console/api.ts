@@ -70,8 +70,8 @@ export interface Session {
   readonly endpoints: readonly string[];
   readonly user: string | undefined;
   readonly allowsWrites: boolean;
-  /** Whether `--from` names a backup. */
-  readonly hasBackup?: boolean;
+  /** Set if `--from` names a backup. */
+  readonly hasBackup?: true;
   /** The path of the file that the console shows instead of a cluster. The API then has only `session` and `space`. */
   readonly snapshot?: string;
 }

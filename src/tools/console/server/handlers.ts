@@ -6,7 +6,7 @@ import type { Shell } from "../../diagnosis/shell.ts";
 import type { MemberSpace } from "../../diagnosis/space.ts";
 import type { Decryptor } from "../../kubernetes/encryption-config.ts";
 import type { ViewOptions } from "../../kubernetes/view.ts";
-import type { Api, ChangeSelection, WriteRequest } from "../api.ts";
+import type { Api, ChangeSelection, ListRequest, WriteRequest } from "../api.ts";
 import { listRoles, listUsers } from "./accounts.ts";
 import { ApiError } from "./api-error.ts";
 import { backupStatus } from "./backups.ts";
@@ -20,7 +20,7 @@ import { listKeys } from "./key-listing.ts";
 import { readDiff, readDraft, readHistory, readKeyState, readValue } from "./key-values.ts";
 import { applyWrite, previewWrite } from "./key-writes.ts";
 import { LastKnown } from "./last-known.ts";
-import { describeLease, listLeases } from "./leases.ts";
+import { describeLease, listLeases, parseLeaseId } from "./leases.ts";
 import { memberDetail } from "./member.ts";
 import type { Parameters } from "./parameters.ts";
 import { Reader } from "./reader.ts";
@@ -52,12 +52,14 @@ export function createHandlers(backend: Backend): Map<string, Handler> {
   const versionRequest = (p: Parameters) => ({ key: p.key(), revision: p.count("revision"), ...viewOptions(p) });
   const lastKnown = new LastKnown();
   const reading =
-    <Result>(use: (reader: Reader, parameters: Parameters) => Promise<Result>) =>
-    (parameters: Parameters, signal: AbortSignal) =>
-      Reader.use(connection, signal, (reader) => use(reader, parameters));
-  const writing: typeof reading = (use) => (allowsWrites ? reading(use) : rejectWrite);
+    <Request, Result>(parse: (p: Parameters) => Request, use: (reader: Reader, request: Request) => Promise<Result>) =>
+    async (parameters: Parameters, signal: AbortSignal) => {
+      const request = parse(parameters);
+      return Reader.use(connection, signal, (reader) => use(reader, request));
+    };
+  const writing: typeof reading = (parse, use) => (allowsWrites ? reading(parse, use) : rejectWrite);
   const handlers: Handlers = {
-    session: async () => ({ endpoints, user, allowsWrites, hasBackup }),
+    session: async () => ({ endpoints, user, allowsWrites, ...(hasBackup && { hasBackup }) }),
     diagnosis: async () => {
       const diagnosis = await inspector.diagnose();
       return {
@@ -67,8 +69,8 @@ export function createHandlers(backend: Backend): Map<string, Handler> {
       };
     },
     member: async (p) => memberDetail(p.text("id"), await inspector.observe(), lastKnown),
-    users: reading((reader, p) => listUsers(reader, p.text("from", ""), user)),
-    roles: reading((reader, p) => listRoles(reader, p.text("from", ""), user)),
+    users: reading(pageStart, (reader, from) => listUsers(reader, from, user)),
+    roles: reading(pageStart, (reader, from) => listRoles(reader, from, user)),
     metrics: (p) =>
       inspector.metrics({ windowSeconds: clamp(p.count("seconds", windowSecondsMax), 1, windowSecondsMax) }),
     heat: () => inspector.heatMap(),
@@ -89,52 +91,60 @@ export function createHandlers(backend: Backend): Map<string, Handler> {
       const members = await inspector.space({ limit: spacePrefixes });
       return { members: members.map(spaceOf), limitsDifferences: limitsDifferences(limitsOfMembers(members)) };
     },
-    list: reading((reader, p) => {
-      const limit = clamp(p.count("limit", entriesMax), 1, entriesMax);
-      const request = {
-        prefix: p.bytes("prefix", ""),
-        contains: p.text("contains", ""),
-        from: p.bytes("from", ""),
-        limit,
-      };
-      return listKeys(reader, request, user);
-    }),
-    deleted: reading((reader, p) =>
-      listDeletedKeys(reader, { prefix: p.bytes("prefix", ""), from: p.bytes("from", "") }, user, shell),
+    list: reading(listRequest, (reader, request) => listKeys(reader, request, user)),
+    deleted: reading(
+      (p) => ({ prefix: p.bytes("prefix", ""), from: p.bytes("from", "") }),
+      (reader, request) => listDeletedKeys(reader, request, user, shell),
     ),
-    lastValue: reading((reader, p) =>
-      readLastValue(reader, { key: p.key(), deletedAt: p.count("deletedAt"), ...viewOptions(p) }),
+    lastValue: reading((p) => ({ key: p.key(), deletedAt: p.count("deletedAt"), ...viewOptions(p) }), readLastValue),
+    existing: reading(
+      (p) => p.keys("keys"),
+      async (reader, keys) => ({ keys: await existingKeys(reader, keys) }),
     ),
-    existing: reading(async (reader, p) => ({ keys: await existingKeys(reader, p.keys("keys")) })),
-    change: reading(async (reader, p) => {
-      await awaitChange(reader, { prefix: p.bytes("prefix"), revision: p.count("revision") }, user);
-      return {};
-    }),
-    key: reading((reader, p) => readKeyState(reader, p.key())),
-    value: reading((reader, p) => readValue(reader, { ...versionRequest(p), isRaw: p.flag("isRaw") })),
-    history: reading((reader, p) => readHistory(reader, p.key(), p.count("before", 0))),
-    diff: reading((reader, p) => readDiff(reader, versionRequest(p))),
-    activity: reading((reader, p) => history.activity(clamp(p.count("seconds"), 1, activitySecondsMax), reader)),
-    changes: reading((reader, p) => history.read(p.text("readId"), changeSelection(p), reader)),
+    change: reading(
+      (p) => ({ prefix: p.bytes("prefix"), revision: p.count("revision") }),
+      (reader, request) => awaitChange(reader, request, user).then(() => ({})),
+    ),
+    key: reading((p) => p.key(), readKeyState),
+    value: reading((p) => ({ ...versionRequest(p), isRaw: p.flag("isRaw") }), readValue),
+    history: reading(
+      (p) => ({ key: p.key(), before: p.count("before", 0) }),
+      (reader, { key, before }) => readHistory(reader, key, before),
+    ),
+    diff: reading(versionRequest, readDiff),
+    activity: reading(
+      (p) => clamp(p.count("seconds"), 1, activitySecondsMax),
+      (reader, seconds) => history.activity(seconds, reader),
+    ),
+    changes: reading(
+      (p) => ({ id: p.text("readId"), selection: changeSelection(p) }),
+      (reader, { id, selection }) => history.read(id, selection, reader),
+    ),
     changesProgress: async (p) => history.progress(p.text("readId")),
     changeRows: async (p) => history.result(p.text("readId")).call("changeRows", { from: p.text("from", "") }),
-    changeWrites: reading(async (reader, p) => {
-      // The user may have lost the permission since the read.
-      await reader.range({ key: toBytes(p.key()), countOnly: true });
-      const request = { key: p.key(), from: p.count("from", 0), ...viewFlags(p) };
-      return history.result(p.text("readId")).call("changeWrites", request);
-    }),
+    changeWrites: reading(
+      (p) => ({ id: p.text("readId"), key: p.key(), from: p.count("from", 0), ...viewFlags(p) }),
+      async (reader, { id, ...request }) => {
+        // The user may have lost the permission since the read.
+        await reader.range({ key: toBytes(request.key), countOnly: true });
+        return history.result(id).call("changeWrites", request);
+      },
+    ),
     endChanges: async (p) => {
       history.end(p.text("readId"));
       return {};
     },
-    leases: reading((reader, p) => listLeases(reader, p.text("from", ""))),
-    lease: reading((reader, p) => describeLease(reader, p.text("id"))),
-    draft: writing((reader, p) => readDraft(reader, versionRequest(p))),
-    preview: writing((reader, p) => previewWrite(reader, writeRequest(p), viewOptions(p))),
-    write: writing(async (reader, p) => ({
-      revision: await applyWrite(reader, writeRequest(p), p.flag("isConfirmed")),
-    })),
+    leases: reading(pageStart, listLeases),
+    lease: reading((p) => parseLeaseId(p.text("id")), describeLease),
+    draft: writing(versionRequest, readDraft),
+    preview: writing(
+      (p) => ({ request: writeRequest(p), options: viewOptions(p) }),
+      (reader, { request, options }) => previewWrite(reader, request, options),
+    ),
+    write: writing(
+      (p) => ({ request: writeRequest(p), isConfirmed: p.flag("isConfirmed") }),
+      async (reader, { request, isConfirmed }) => ({ revision: await applyWrite(reader, request, isConfirmed) }),
+    ),
   };
   return new Map(Object.entries(handlers));
 }
@@ -150,6 +160,15 @@ export function createSnapshotHandlers(file: MemberSpace): Map<string, Handler> 
 
 function rejectWrite(): Promise<never> {
   return Promise.reject(new ApiError("rejected", "The console is read-only. Start it with --allow-writes."));
+}
+
+function pageStart(p: Parameters): string {
+  return p.text("from", "");
+}
+
+function listRequest(p: Parameters): ListRequest {
+  const limit = clamp(p.count("limit", entriesMax), 1, entriesMax);
+  return { prefix: p.bytes("prefix", ""), contains: p.text("contains", ""), from: p.bytes("from", ""), limit };
 }
 
 function viewFlags(p: Parameters) {

@@ -35,8 +35,8 @@ export async function readLease({ client, options }: Reader, id: bigint): Promis
 }
 
 /** etcd's API has no limit for the keys of a lease, so the page asks for them only once, on request. */
-export async function describeLease({ client, options }: Reader, id: string): Promise<LeaseDetail> {
-  const response = await client.call(methods.leaseTimeToLive, { ID: parseLeaseId(id), keys: true }, options);
+export async function describeLease({ client, options }: Reader, id: bigint): Promise<LeaseDetail> {
+  const response = await client.call(methods.leaseTimeToLive, { ID: id, keys: true }, options);
   const keys = response.keys.slice(0, keysMax).map(toByteString).sort();
   return { ...leaseOf(response), keys: keys.map((key) => nameOf(key)), total: response.keys.length };
 }
@@ -45,7 +45,7 @@ function leaseOf({ ID, TTL, grantedTTL }: LeaseTimeToLiveResponse): Lease {
   return { id: hex16(ID), secondsLeft: Number(TTL), grantedSeconds: Number(grantedTTL) };
 }
 
-function parseLeaseId(id: string): bigint {
+export function parseLeaseId(id: string): bigint {
   if (!/^-?[\da-f]{1,16}$/i.test(id)) throw new ApiError("invalid", "A lease ID has up to 16 hexadecimal digits.");
   const magnitude = BigInt(`0x${id.replace("-", "")}`);
   return BigInt.asIntN(64, id.startsWith("-") ? -magnitude : magnitude);
