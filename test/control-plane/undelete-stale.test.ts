@@ -2,7 +2,7 @@
  * Deletes objects, changes the cluster, and undeletes them, in seeded rounds. After each round every kind lists, a restarted API
  * server becomes ready, and each selected key is back or named as skipped. `QUORATE_SEED` selects other rounds.
  */
-import { randomBytes } from "node:crypto";
+import { randomBytes, randomUUID } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -133,10 +133,18 @@ async function remove(deletion: Round["deletion"], namespace: string, group: str
     definition: [`${definitions}/widgets.${group}`],
   };
   const collected = deletion === "keys" ? [] : free.map((path) => path.replace(/free$/, "owned"));
-  for (const path of paths[deletion]) await plane.api.do("DELETE", path);
+  const isGone = (path: string): Promise<unknown> =>
+    pollUntil(`${path} is gone`, async () => (await plane.api.call("GET", path)).status === 404);
   await plane.startControllers();
-  for (const path of [...paths[deletion], ...collected])
-    await pollUntil(`${path} is gone`, async () => (await plane.api.call("GET", path)).status === 404);
+  // The garbage collector must know a kind before its definition is deleted.
+  const absent = { apiVersion: `${group}/v1beta1`, kind: "Widget", name: "absent", uid: randomUUID() };
+  const probes = `/api/v1/namespaces/${namespace}/configmaps`;
+  await plane.api.do("POST", probes, { metadata: { name: "probe", ownerReferences: [absent] } });
+  await isGone(`${probes}/probe`);
+  // A write separates this deletion from the next.
+  await plane.api.do("POST", probes, { metadata: { name: "separator" } });
+  for (const path of paths[deletion]) await plane.api.do("DELETE", path);
+  for (const path of [...paths[deletion], ...collected]) await isGone(path);
   await plane.stopControllers();
   return {
     namespace: [`--namespace=${namespace}`],

@@ -90,7 +90,9 @@ export async function findDependents(
   const isUnknown = ([key, { facts }]: [string, Deleted]): boolean => facts.isOpaque && !created.has(key);
   return {
     found: found.map(({ kv }) => ({ kv, exists: created.has(keyText(kv.key)) })),
-    unknown: roots.some(({ facts }) => mayOwn(facts)) ? [...deleted].filter(isUnknown).map(([key]) => key) : [],
+    unknown: [...roots, ...found].some(({ facts }) => mayOwn(facts))
+      ? [...deleted].filter(isUnknown).map(([key]) => key)
+      : [],
   };
 }
 

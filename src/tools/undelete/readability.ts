@@ -151,7 +151,10 @@ function opaqueVersionVerdict(facts: ObjectFacts, evidence: Evidence): Verdict |
   const definition = evidence.definitionFor(facts);
   if (definition === undefined) return { reason: "definition-gone", detail: facts.resource };
   if (definition.revision <= evidence.servers.revision) return undefined;
-  return { reason: "version-dropped", detail: "the definition has changed, and the object's version is unknown without --encryption-config" };
+  return {
+    reason: "version-dropped",
+    detail: "the definition has changed, and the object's version is unknown without --encryption-config",
+  };
 }
 
 function encodingVerdict(form: StoredForm, usage: readonly Usage[], servers: ApiServers): Verdict | undefined {
