@@ -1,5 +1,5 @@
 /** A quorate client for tests that write to and read from a running server. */
-import { Client, type Credentials } from "../../src/client/tools/client.ts";
+import { Client, type ClientOptions, type Credentials } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import { createNodePlatform, createStderrLogger } from "../../src/platform/node/index.ts";
 import type { Platform } from "../../src/platform/platform.ts";
@@ -24,6 +24,14 @@ export function connect(
 /** A client on a virtual platform, which needs no closing. */
 export function connectFrom(platform: Platform, endpoint: string | readonly string[]): Client {
   return new Client(clientOptions(platform, endpoint));
+}
+
+/** For a caller that observes the client's connections. */
+export function connectWith(endpoint: string, createClient: ClientOptions["createClient"]): Client {
+  return new Client({
+    ...clientOptions(createNodePlatform({ log: createStderrLogger("fatal") }), endpoint),
+    createClient,
+  });
 }
 
 function clientOptions({ network, clock, random, log }: Platform, endpoint: string | readonly string[]) {
