@@ -36,25 +36,23 @@ export function integer(value: bigint): number | bigint {
 }
 
 const largeInteger = /^-?\d{16,20}$/;
-const tokens = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*|[[\]{}]/g;
+const tokens = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
 /** @throws {Error} for invalid JSON and for nesting beyond {@link depthMax}. */
 export function parseJson(text: string): Json {
   const parsed = JSON.parse(text) as Json;
-  let depth = 0;
-  let hasLargeInteger = false;
-  for (const [token] of text.matchAll(tokens)) {
-    if (token === "]" || token === "}") depth--;
-    if ((token === "[" || token === "{") && ++depth > depthMax)
-      throw new Error(`nested deeper than ${depthMax} levels`);
-    hasLargeInteger ||= largeInteger.test(token);
-  }
-  if (!hasLargeInteger) return parsed;
+  if (isDeeper(parsed, depthMax)) throw new Error(`nested deeper than ${depthMax} levels`);
+  if (!/\d{16}/.test(text)) return parsed;
   const marker = markerAbsentFrom(JSON.stringify(parsed));
   const marked = text.replace(tokens, (token) => (largeInteger.test(token) ? `"${marker}${token}"` : token));
   return JSON.parse(marked, (_, value: unknown) =>
     typeof value === "string" && value.startsWith(marker) ? integer(BigInt(value.slice(marker.length))) : value,
   ) as Json;
+}
+
+function isDeeper(value: Json | undefined, levels: number): boolean {
+  if (typeof value !== "object" || value === null) return false;
+  return levels === 0 || Object.values(value).some((child: Json | undefined) => isDeeper(child, levels - 1));
 }
 
 /** `JSON.stringify` that writes a bigint as an exact number. The result is safe for a terminal. */

@@ -25,12 +25,48 @@ export function isProtobuf(bytes: Uint8Array): boolean {
 
 /** @throws {Error} for malformed input. */
 export function decodeProtobuf(bytes: Uint8Array): JsonObject {
+  const { apiVersion, kind, message, body } = readEnvelope(bytes);
+  return { ...(decodeMessage(message, body, 0) as JsonObject), apiVersion, kind };
+}
+
+/** An object of which only the metadata is decoded, at a tenth of the cost. */
+export interface Outline {
+  /** `apiVersion`, `kind`, and `metadata` without `managedFields`. */
+  readonly head: JsonObject;
+  readonly status: readonly WireValue[] | undefined;
+  /** All other fields. */
+  readonly rest: WireFields;
+}
+
+/** @returns undefined for a kind without metadata. @throws {Error} for malformed input. */
+export function outlineProtobuf(bytes: Uint8Array): Outline | undefined {
+  const { apiVersion, kind, message, body } = readEnvelope(bytes);
+  const take = (fields: WireFields, type: Message, name: string): WireValue[] | undefined => {
+    const [number = 0] = type.entries().find(([, field]) => field.name === name) ?? [];
+    const values = fields.get(number);
+    fields.delete(number);
+    return values;
+  };
+  const rest = readFields(body);
+  const stored = take(rest, message, "metadata")?.at(-1);
+  if (!(stored instanceof Uint8Array)) return undefined;
+  const [fields, type] = [readFields(stored), messageNamed("meta.ObjectMeta") ?? new Map()];
+  take(fields, type, "managedFields");
+  const head = { apiVersion, kind, metadata: decodeFields(type, fields, 1) };
+  return { head, status: take(rest, message, "status"), rest };
+}
+
+function readEnvelope(bytes: Uint8Array): { apiVersion: string; kind: string; message: Message; body: Uint8Array } {
   const envelope = readFields(bytes.subarray(magic.length));
   const type = readFields(bytesAt(envelope, 1));
   const [apiVersion, kind] = [stringOf(type, 1), stringOf(type, 2)];
   if (kind === "") throw new Error("the envelope names no kind");
-  const message = messageNamed(`${apiVersion}.${kind}`) ?? unknownKind;
-  return { ...(decodeMessage(message, bytesAt(envelope, 2), 0) as JsonObject), apiVersion, kind };
+  return {
+    apiVersion,
+    kind,
+    message: messageNamed(`${apiVersion}.${kind}`) ?? unknownKind,
+    body: bytesAt(envelope, 2),
+  };
 }
 
 /** Every stored kind has its metadata in field 1. */
@@ -60,9 +96,13 @@ function readValue(reader: WireReader, wireType: number): WireValue {
 
 function decodeMessage(message: Message, bytes: Uint8Array, depth: number): Json {
   if (depth > depthMax) throw new Error(`nested deeper than ${depthMax} levels`);
-  const stored = readFields(bytes);
+  return decodeFields(message, readFields(bytes), depth);
+}
+
+function decodeFields(message: Message, stored: WireFields, depth: number): Json {
   const entries: [string, Json | undefined][] = [];
   for (const [number, field] of message) {
+    if (field.omission !== "" && field.name !== "." && !stored.has(number)) continue;
     const values = stored.get(number) ?? [];
     if (!values.every((value) => (typeof value === "bigint") === isVarint(field))) continue;
     stored.delete(number);
@@ -71,7 +111,7 @@ function decodeMessage(message: Message, bytes: Uint8Array, depth: number): Json
     if (field.name === "" && isObject(value)) entries.push(...Object.entries(value));
     else if (field.name !== "" && value !== undefined) entries.push([field.name, value]);
   }
-  return { ...Object.fromEntries(entries), ...byNumber(stored, 0) };
+  return stored.size === 0 ? Object.fromEntries(entries) : { ...Object.fromEntries(entries), ...byNumber(stored, 0) };
 }
 
 function isVarint({ type, shape }: Field): boolean {
