@@ -1,11 +1,12 @@
 /** Quotes text as a single shell word. */
+import { bytesOf } from "./escaped-bytes.ts";
 import { printableText } from "./printable-text.ts";
 
 /** For a command that the operator pastes. Control and invisible characters need the `$'...'` form. */
 export function shellQuote(text: string): string {
   if (printableText(text) === text) return portableQuote(text);
   const octal = (part: string): string =>
-    [...Buffer.from(part)].map((byte) => `\\${byte.toString(8).padStart(3, "0")}`).join("");
+    [...bytesOf(part)].map((byte) => `\\${byte.toString(8).padStart(3, "0")}`).join("");
   return `$'${text.replace(/(?! )[\p{C}\p{Z}'\\!]/gu, octal)}'`;
 }
 
