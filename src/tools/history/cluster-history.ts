@@ -17,6 +17,7 @@ const keysPerPage = 10_000;
 const progressIntervalMs = 50;
 /** A member sends nothing while it scans history that holds no matching event. */
 const silenceMsMin = 60_000;
+const readAttemptsMax = 3;
 
 type Selection = Partial<KeyRange> & { readonly filters?: WatchCreateRequest_FilterType[] };
 
@@ -124,6 +125,17 @@ export class ClusterHistory implements History {
       }
       return (response.events.at(-1)?.kv?.modRevision ?? response.header?.revision ?? 0n) >= until;
     });
+  }
+}
+
+/** A compaction may remove the history while it is being read. @param read - opens the cluster's history each time. */
+export async function retryIfCompacted<Result>(read: () => Promise<Result>): Promise<Result> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await read();
+    } catch (error) {
+      if (attempt === readAttemptsMax || !isCompacted(error)) throw error;
+    }
   }
 }
 

@@ -2,7 +2,7 @@
 import { emptyBytes } from "../../base/bytes.ts";
 import type { Client } from "../../client/tools/client.ts";
 import type { KeyValue } from "../../wire/gen/mvccpb/kv.ts";
-import { ClusterHistory, isCompacted } from "./cluster-history.ts";
+import { ClusterHistory, retryIfCompacted } from "./cluster-history.ts";
 import { type Archive, type History, historyBefore, ownedKeyValue } from "./history.ts";
 import { lastPresence, replaysWithoutBlocking } from "./key-presence.ts";
 
@@ -35,18 +35,9 @@ export interface KeyHistoryOptions {
   readonly signal?: AbortSignal;
 }
 
-/** A compaction may overtake a search, which then restarts on the remaining history. */
-const attemptsMax = 3;
-
 /** @throws {ClientError} */
-export async function readKeyHistory(client: Client, key: Uint8Array, options: KeyHistoryOptions): Promise<KeyHistory> {
-  for (let attempt = 1; ; attempt++) {
-    try {
-      return await searchVersions(client, key, options);
-    } catch (error) {
-      if (attempt === attemptsMax || !isCompacted(error)) throw error;
-    }
-  }
+export function readKeyHistory(client: Client, key: Uint8Array, options: KeyHistoryOptions): Promise<KeyHistory> {
+  return retryIfCompacted(() => searchVersions(client, key, options));
 }
 
 async function searchVersions(client: Client, key: Uint8Array, options: KeyHistoryOptions): Promise<KeyHistory> {

@@ -1,7 +1,7 @@
 /** The steps of `quorate undelete`: choose a revision, plan, confirm, write. */
 import { counted } from "../../../base/counted.ts";
 import { messageOf } from "../../../base/errors.ts";
-import { ClusterHistory, isCompacted } from "../../../tools/history/cluster-history.ts";
+import { ClusterHistory, retryIfCompacted } from "../../../tools/history/cluster-history.ts";
 import { jsonText } from "../../../tools/kubernetes/json.ts";
 import { defaultLimits } from "../../../tools/undelete/batches.ts";
 import { type Selection, selectKeys } from "../../../tools/undelete/selection.ts";
@@ -16,9 +16,6 @@ import { timeOfFlag, withPast } from "../history/past.ts";
 import { readScope, type ScopeRequest } from "../history/read-scope.ts";
 import { reportJson } from "./report-json.ts";
 import { outcomeText, partialText, planText } from "./report.ts";
-
-/** A compaction may remove the history while it is being read. */
-const readAttemptsMax = 3;
 
 export const partialExitCode = 3;
 
@@ -41,7 +38,7 @@ export async function runUndelete(invocation: Invocation): Promise<void> {
   const { plan, choice } = proposal;
   if (!isJson) terminal.output.write(planText(proposal));
   const shouldWrite = plan.restored.length > 0 && !flags.bool("dry-run");
-  if (!shouldWrite || !(flags.bool("yes") || (!isJson && (await isConfirmed(terminal))))) {
+  if (!shouldWrite || !(flags.bool("yes") || (!isJson && (await isConfirmed(terminal, "Restore these keys?"))))) {
     if (isJson) terminal.output.write(`${jsonText(reportJson(proposal, undefined))}\n`);
     if (shouldWrite) throw new Error("not confirmed, and nothing was changed; --yes confirms without asking");
     return checkComplete(proposal, undefined);
@@ -84,21 +81,17 @@ async function select(
   const timeMs = timeOfFlag(invocation, "time");
   const [revision, deletedAt] = ["rev", "deletion"].map((name) => flags.integer(name) || undefined);
   const moment = timeMs !== undefined ? { timeMs } : revision !== undefined ? { revision } : { deletedAt };
-  for (let attempt = 1; ; attempt++) {
-    try {
-      return await withPast(invocation, { range: request.range, openCluster }, async (past) => {
-        const read = revision ?? (deletedAt && deletedAt - 1n);
-        const scope = await request.resolve(past, read === undefined ? [] : [read]);
-        return selectKeys({ ...scope, decryptor }, past, moment);
-      });
-    } catch (error) {
-      if (!isCompacted(error) || attempt === readAttemptsMax) throw error;
-    }
-  }
+  return retryIfCompacted(() =>
+    withPast(invocation, { range: request.range, openCluster }, async (past) => {
+      const read = revision ?? (deletedAt && deletedAt - 1n);
+      const scope = await request.resolve(past, read === undefined ? [] : [read]);
+      return selectKeys({ ...scope, decryptor }, past, moment);
+    }),
+  );
 }
 
-async function isConfirmed(terminal: Terminal): Promise<boolean> {
-  terminal.output.write("\nRestore these keys? [y/N] ");
+export async function isConfirmed(terminal: Terminal, question: string): Promise<boolean> {
+  terminal.output.write(`\n${question} [y/N] `);
   terminal.flush();
   for await (const { text } of terminal.lines()) return /^y(es)?$/i.test(text.trim());
   terminal.output.write("\n");
