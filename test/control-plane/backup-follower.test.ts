@@ -1,13 +1,11 @@
 /** `quorate backup follow` for three upstream members with mutual TLS, under a real API server. */
-import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { Metrics } from "../../src/base/metrics-reader.ts";
 import { releasesOr, requireUpstreamEtcd } from "../interop/upstream-etcd.ts";
 import { eventually } from "../support/eventually.ts";
-import { freePorts, program, runAsync, ServerProcess } from "../support/process.ts";
-import { clientFlags } from "../support/tls-member.ts";
+import { program, runAsync } from "../support/process.ts";
 import type { UndeleteJson } from "../support/undelete-cases.ts";
 import { ControlPlane } from "./control-plane.ts";
+import { startFollowers } from "./followers.ts";
 
 const indexes = [0, 1, 2];
 const shop = "/api/v1/namespaces/shop";
@@ -20,43 +18,11 @@ test.each(releasesOr("3.7"))(
   async (release) => {
     const plane = await ControlPlane.start({ etcd: requireUpstreamEtcd(release).etcd, controllers: ["namespace"] });
     const { api, members, apiServer } = plane;
-    const repository = join(plane.folder, "repository");
-    const followers = (await freePorts(indexes.length)).map((port, index) => {
-      const flags = [
-        "backup",
-        "follow",
-        `--data-dir=${members.dataDirOf(index)}`,
-        `--endpoints=${members.endpoints[index]}`,
-        ...clientFlags(members.authority, members.client),
-        "--dial-timeout=30s",
-        "--command-timeout=30s",
-        `--dir=${repository}`,
-        `--work-dir=${join(plane.folder, `follower-${index}`)}`,
-        `--listen=127.0.0.1:${port}`,
-      ];
-      return ServerProcess.spawn({ command: program("quorate"), flags, env: {}, port, peerUrl: "" });
-    });
+    const { repository, followers, backedUp } = await startFollowers(plane);
     onTestFinished(async () => {
       await Promise.all(followers.map((follower) => follower.kill()));
       await plane.stop();
     });
-
-    /** Writes a key, and waits until it is restorable. @returns its revision. */
-    async function backedUp(): Promise<string> {
-      const { revision } = (await members.call(0, "kv/put", { key: btoa("marker") })).header;
-      const hasIt = async ({ endpoint }: ServerProcess): Promise<void> => {
-        const metrics = new Metrics(await (await fetch(`${endpoint}/metrics`)).text());
-        expect(metrics.value("quorate_backup_window_end_revision")).toBeGreaterThanOrEqual(Number(revision));
-      };
-      await eventually(
-        `revision ${revision} is restorable`,
-        () => Promise.any(followers.map(hasIt)).then(() => true),
-        patience,
-      ).catch((cause: unknown) =>
-        Promise.reject(new Error(followers.flatMap(({ lines }) => lines).join("\n"), { cause })),
-      );
-      return revision;
-    }
 
     /** The creation time distinguishes a restored object from a replacement. */
     async function contents(): Promise<unknown[]> {
