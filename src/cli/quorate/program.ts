@@ -20,6 +20,7 @@ import { memberCommand } from "./member/command.ts";
 import { preflightCommand } from "./preflight/command.ts";
 import { recoverCommand } from "./recover/command.ts";
 import { restoreCommand } from "./restore/command.ts";
+import { revertCommand } from "./revert/command.ts";
 import { spaceCommand } from "./space/command.ts";
 import { topCommand } from "./top/command.ts";
 import { undeleteCommand } from "./undelete/command.ts";
@@ -51,6 +52,7 @@ export const program: Program = {
       preflightCommand,
       recoverCommand,
       restoreCommand,
+      revertCommand,
       spaceCommand,
       topCommand,
       undeleteCommand,

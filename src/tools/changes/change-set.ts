@@ -125,7 +125,11 @@ export class ChangeSet implements Disposable {
 
   /** As {@link writes}, with the hidden writes that follow the first one. */
   allWrites({ head, skippedWrites }: Pick<Change, "head" | "skippedWrites">): IteratorObject<Write> {
-    const context = { decryptor: this.#options.decryptor, timeOf: this.#times.timeOf };
+    const { etcdPrefix, foreignPrefixes } = this.#options.scope;
+    const context = {
+      reading: { etcdPrefix, foreignPrefixes, decryptor: this.#options.decryptor },
+      timeOf: this.#times.timeOf,
+    };
     return writesOf(this.#log.states(head), context).drop(skippedWrites);
   }
 

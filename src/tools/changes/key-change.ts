@@ -74,12 +74,13 @@ export class KeySummarizer {
 
   add(write: Write, isListed: boolean): void {
     const skippedWrites = this.#writeCount++;
-    for (const object of [write.before?.object, write.after?.object]) {
-      if (object === undefined) continue;
+    for (const version of [write.before, write.after]) {
+      const object = version?.head;
+      if (version === undefined || object === undefined) continue;
       const [namespace, name, uid] = ["namespace", "name", "uid"].map((field) => stringAt(object, "metadata", field));
       this.#ids.add(uid);
       this.#object = { kind: stringAt(object, "kind"), namespace, name };
-      this.#owner = ownerOf(this.#key, object);
+      this.#owner = ownerOf(version);
     }
     if (!isListed) return;
     if (!this.#isSelected && this.#manager !== undefined && mayBeOf(this.#manager, write)) {

@@ -1,10 +1,9 @@
 /** Turns the known states of one key into its writes. */
-import { isDeepStrictEqual } from "node:util";
-import type { Decryptor } from "../kubernetes/encryption-config.ts";
 import { managerOf } from "../kubernetes/manager.ts";
+import type { Reading } from "../undelete/object-facts.ts";
 import { isSameVersion } from "./collect-versions.ts";
 import type { KeyState } from "./version-log.ts";
-import { hasSameContent, type Version, versionOf } from "./version.ts";
+import { Version } from "./version.ts";
 
 export interface Write {
   /** Undefined for a deletion in a gap. */
@@ -23,19 +22,19 @@ export interface Write {
 }
 
 export interface WriteContext {
-  readonly decryptor: Decryptor | undefined;
+  readonly reading: Reading;
   readonly timeOf: (revision: number) => number | undefined;
 }
 
 /** @param states - oldest first. */
-export function* writesOf(states: Iterable<KeyState>, { decryptor, timeOf }: WriteContext): Generator<Write> {
+export function* writesOf(states: Iterable<KeyState>, { reading, timeOf }: WriteContext): Generator<Write> {
   let before: Version | undefined;
   let isFirst = true;
   for (const { position, isWrite, kv } of states) {
     const isInitial = isFirst && !isWrite;
     isFirst = false;
     if (isSameVersion(before?.kv, kv)) continue;
-    const after = kv && versionOf(kv, decryptor);
+    const after = kv && new Version(kv, reading);
     if (!isInitial) {
       const revision = isWrite ? position : kv && Number(kv.modRevision);
       yield describeWrite(before, after, {
@@ -55,13 +54,12 @@ function describeWrite(
 ): Write {
   const isSameKey = before?.kv.createRevision === after?.kv.createRevision;
   const isSingleWrite = after?.kv.version === (before?.kv.version ?? 0n) + 1n && (before === undefined || isSameKey);
-  const isRoutine = isSameKey && hasSameContent(before, after);
-  const isStatus = (): boolean => !isDeepStrictEqual(before?.object?.["status"], after?.object?.["status"]);
+  const isRoutine = before !== undefined && after !== undefined && isSameKey && before.hasContentOf(after);
   return {
     ...when,
     before,
     after,
-    routine: isRoutine ? (isStatus() ? "status" : "unchanged") : undefined,
+    routine: isRoutine ? (before.hasStatusOf(after) ? "unchanged" : "status") : undefined,
     // Most writes are hidden, so this is computed on demand.
     get manager() {
       const isComparable = isSingleWrite && (before === undefined || before.object !== undefined);

@@ -4,6 +4,7 @@ import { DiskError, type DiskFile } from "../../platform/disk.ts";
 
 const lengthBytes = 4;
 const bufferBytes = 4 << 20;
+const readAheadBytes = 8 << 10;
 
 export class RecordFile {
   readonly #createFile: TemporaryFiles;
@@ -12,6 +13,8 @@ export class RecordFile {
   /** The records after those in the file. */
   #buffer = Buffer.allocUnsafe(bufferBytes);
   #used = 0;
+  /** The part of the file that was read last. */
+  readonly #block = { bytes: Buffer.allocUnsafe(readAheadBytes), start: 0, end: 0 };
 
   constructor(createFile: TemporaryFiles) {
     this.#createFile = createFile;
@@ -32,8 +35,8 @@ export class RecordFile {
 
   /** @returns an owned copy of the record, or of its first `bytesMax` bytes. */
   read(offset: number, bytesMax = Infinity): Buffer {
-    const length = this.#copy(offset, lengthBytes).readUInt32LE();
-    return this.#copy(offset + lengthBytes, Math.min(length, bytesMax));
+    const length = this.#view(offset, lengthBytes).readUInt32LE();
+    return Buffer.from(this.#view(offset + lengthBytes, Math.min(length, bytesMax)));
   }
 
   *records(): Generator<Buffer> {
@@ -49,12 +52,16 @@ export class RecordFile {
     this.#file = undefined;
   }
 
-  #copy(offset: number, length: number): Buffer {
-    const bytes = Buffer.allocUnsafe(length);
-    const at = offset - this.#fileBytes;
-    if (at >= 0) this.#buffer.copy(bytes, 0, at, at + length);
-    else if (this.#file?.readSync(bytes, offset) !== length) throw new Error("the temporary file is closed or short");
-    return bytes;
+  /** Valid until the next call. A record lies either in the file or in the buffer. */
+  #view(offset: number, length: number): Buffer {
+    if (offset >= this.#fileBytes) return this.#buffer.subarray(offset - this.#fileBytes).subarray(0, length);
+    if (offset < this.#block.start || offset + length > this.#block.end) {
+      if (length > this.#block.bytes.length) this.#block.bytes = Buffer.allocUnsafe(length);
+      const count = this.#file?.readSync(this.#block.bytes.subarray(0, Math.max(length, readAheadBytes)), offset) ?? 0;
+      [this.#block.start, this.#block.end] = [offset, offset + count];
+      if (count < length) throw new Error("the temporary file is closed or truncated");
+    }
+    return this.#block.bytes.subarray(offset - this.#block.start, offset - this.#block.start + length);
   }
 
   #flush(neededBytes: number): void {

@@ -1,11 +1,11 @@
 /**
  * The known states of each written key, in a temporary file. Memory holds only the offset of each key's last record:
  *
- *     offset of the key's previous record f64, or -1 | position f64 | is a write u8 | KeyValue, empty if the key is absent
+ *     offset of the key's previous record f64, or -1 | position f64 | is a write u8
+ *     unless the key is absent: create revision, mod revision, version, lease i64 | key length u32 | key | value
  */
-import { emptyBytes } from "../../base/bytes.ts";
 import type { TemporaryFiles } from "../../offline/inspect/temporary-files.ts";
-import { KeyValue } from "../../wire/gen/mvccpb/kv.ts";
+import type { KeyValue } from "../../wire/gen/mvccpb/kv.ts";
 import { RecordFile } from "./record-file.ts";
 
 export interface KeyState {
@@ -18,13 +18,14 @@ export interface KeyState {
 }
 
 const headerBytes = 17;
+const keyOffset = headerBytes + 36;
 const keysMax = 2_000_000;
 
 export class VersionLog {
   /** By key, with one character for each byte. */
   readonly heads = new Map<string, number>();
   readonly #file: RecordFile;
-  readonly #header = Buffer.alloc(headerBytes);
+  readonly #header = Buffer.alloc(keyOffset);
 
   constructor(createFile: TemporaryFiles) {
     this.#file = new RecordFile(createFile);
@@ -38,7 +39,11 @@ export class VersionLog {
     this.#header.writeDoubleLE(previous ?? -1, 0);
     this.#header.writeDoubleLE(position, 8);
     this.#header[16] = Number(isWrite);
-    this.heads.set(key, this.#file.append(this.#header, kv === undefined ? emptyBytes : KeyValue.encode(kv).finish()));
+    if (kv === undefined) return void this.heads.set(key, this.#file.append(this.#header.subarray(0, headerBytes)));
+    for (const [at, number] of [kv.createRevision, kv.modRevision, kv.version, kv.lease].entries())
+      this.#header.writeBigInt64LE(number, headerBytes + 8 * at);
+    this.#header.writeUInt32LE(kv.key.length, keyOffset - 4);
+    this.heads.set(key, this.#file.append(this.#header, kv.key, kv.value));
   }
 
   /** Oldest first. @param head - a value of {@link heads}. */
@@ -51,7 +56,7 @@ export class VersionLog {
     }
     for (const { offset, position } of records.reverse().sort((a, b) => a.position - b.position)) {
       const record = this.#file.read(offset);
-      const kv = record.length === headerBytes ? undefined : KeyValue.decode(record.subarray(headerBytes));
+      const kv = record.length === headerBytes ? undefined : keyValueIn(record);
       yield { position, isWrite: record[16] === 1, kv };
     }
   }
@@ -59,4 +64,13 @@ export class VersionLog {
   close(): void {
     this.#file.close();
   }
+}
+
+function keyValueIn(record: Buffer): KeyValue {
+  const [createRevision, modRevision, version, lease] = [0, 8, 16, 24].map((at) =>
+    record.readBigInt64LE(headerBytes + at),
+  );
+  const valueOffset = keyOffset + record.readUInt32LE(keyOffset - 4);
+  const [key, value] = [record.subarray(keyOffset, valueOffset), record.subarray(valueOffset)];
+  return { key, createRevision, modRevision, version, value, lease };
 }

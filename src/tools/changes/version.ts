@@ -2,18 +2,12 @@
 import { isDeepStrictEqual } from "node:util";
 import { equalBytes } from "../../base/bytes.ts";
 import type { KeyValue } from "../../wire/gen/mvccpb/kv.ts";
-import { decodeStored } from "../kubernetes/decode.ts";
-import type { Decryptor } from "../kubernetes/encryption-config.ts";
+import { keyText } from "../history/scope.ts";
+import { type DecodedValue, decodeStored } from "../kubernetes/decode.ts";
 import { arrayAt, fieldAt, isObject, type Json, type JsonObject, stringAt } from "../kubernetes/json.ts";
 import { managersOf } from "../kubernetes/manager.ts";
-
-export interface Version {
-  readonly kv: KeyValue;
-  /** Set if the value is an object that an API server has stored. Not masked. */
-  readonly object: JsonObject | undefined;
-  /** The value is in a format of Kubernetes, but cannot be decrypted or decoded. */
-  readonly isOpaque: boolean;
-}
+import { isProtobuf, type Outline, outlineProtobuf } from "../kubernetes/protobuf.ts";
+import type { Reading } from "../undelete/object-facts.ts";
 
 export interface Owner {
   readonly kind: string;
@@ -22,27 +16,71 @@ export interface Owner {
   readonly id: string;
 }
 
-export function versionOf(kv: KeyValue, decryptor: Decryptor | undefined): Version {
-  const decoded = decodeStored(kv, decryptor);
-  if (!("object" in decoded)) {
-    return { kv, object: undefined, isOpaque: decoded.format === "encrypted" || "problem" in decoded };
+/** Most writes change only a status, which the outline of a protobuf value shows. So the value is decoded on demand. */
+export class Version {
+  readonly kv: KeyValue;
+  readonly #reading: Reading;
+  readonly #outline: Outline | undefined;
+  #decoded: DecodedValue | undefined;
+
+  constructor(kv: KeyValue, reading: Reading) {
+    this.kv = kv;
+    this.#reading = reading;
+    try {
+      this.#outline = isProtobuf(kv.value) ? outlineProtobuf(kv.value) : undefined;
+    } catch {
+      // Decoding it fails too, which makes it opaque.
+    }
   }
-  const { object, format } = decoded;
-  // A manifest that an application keeps in etcd has no UID.
-  const isStored = format !== "json" || (stringAt(object, "kind") !== "" && stringAt(object, "metadata", "uid") !== "");
-  return { kv, object: isStored && isObject(object) ? object : undefined, isOpaque: false };
+
+  /** Set if the value is an object that an API server has stored. Not masked. */
+  get object(): JsonObject | undefined {
+    const decoded = this.#decode();
+    if (!("object" in decoded) || !isObject(decoded.object)) return undefined;
+    const { object, format } = decoded;
+    // An application may keep manifests in etcd too, but they have no UID.
+    const isOfServer =
+      stringAt(object, "metadata", "uid") !== "" || keyText(this.kv.key).startsWith(`${this.#reading.etcdPrefix}/`);
+    const isStored = format === "protobuf" || (stringAt(object, "kind") !== "" && isOfServer);
+    return isStored ? object : undefined;
+  }
+
+  /** At least the object's kind, and its metadata other than `managedFields`. */
+  get head(): JsonObject | undefined {
+    return this.#outline?.head ?? this.object;
+  }
+
+  /** The value is in a format of Kubernetes, but cannot be decrypted or decoded. */
+  get isOpaque(): boolean {
+    const decoded = this.#decode();
+    return decoded.format === "encrypted" || "problem" in decoded;
+  }
+
+  hasContentOf(other: Version): boolean {
+    const [a, b] = [this.#outline, other.#outline];
+    if (a && b && isDeepStrictEqual([contentOf(a.head), a.rest], [contentOf(b.head), b.rest])) return true;
+    if (this.object === undefined || other.object === undefined)
+      return this.kv.lease === other.kv.lease && equalBytes(this.kv.value, other.kv.value);
+    return isDeepStrictEqual(contentOf(this.object), contentOf(other.object));
+  }
+
+  hasStatusOf(other: Version): boolean {
+    if (this.#outline && other.#outline) return isDeepStrictEqual(this.#outline.status, other.#outline.status);
+    return isDeepStrictEqual(this.object?.["status"], other.object?.["status"]);
+  }
+
+  #decode(): DecodedValue {
+    return (this.#decoded ??= decodeStored(this.kv, this.#reading.decryptor));
+  }
 }
 
 export function isTerminating(version: Version | undefined): boolean {
-  return stringAt(version?.object, "metadata", "deletionTimestamp") !== "";
+  return stringAt(version?.head, "metadata", "deletionTimestamp") !== "";
 }
 
 /** Ignores the status, and the metadata that the API server maintains. Undefined is an absent key. */
 export function hasSameContent(a: Version | undefined, b: Version | undefined): boolean {
-  if (a === undefined || b === undefined) return a === b;
-  if (a.object === undefined || b.object === undefined)
-    return a.kv.lease === b.kv.lease && equalBytes(a.kv.value, b.kv.value);
-  return isDeepStrictEqual(contentOf(a.object), contentOf(b.object));
+  return a === undefined || b === undefined ? a === b : a.hasContentOf(b);
 }
 
 const serverMetadata = ["annotations", "creationTimestamp", "generation", "managedFields", "selfLink", "uid"];
@@ -61,9 +99,9 @@ function without(object: Json | undefined, names: readonly string[]): JsonObject
   return Object.fromEntries(Object.entries(isObject(object) ? object : {}).filter(([name]) => !names.includes(name)));
 }
 
-/** The controller if there is one, and otherwise the first owner. @param key - one character for each byte. */
-export function ownerOf(key: string, object: JsonObject | undefined): Owner | undefined {
-  const references = arrayAt(object, "metadata", "ownerReferences");
+/** The controller if there is one, and otherwise the first owner. */
+export function ownerOf(version: Version): Owner | undefined {
+  const references = arrayAt(version.head, "metadata", "ownerReferences");
   const reference = references.find((each) => fieldAt(each, "controller") === true) ?? references.at(0);
   if (reference !== undefined) {
     return { kind: stringAt(reference, "kind"), name: stringAt(reference, "name"), id: stringAt(reference, "uid") };
@@ -73,7 +111,9 @@ export function ownerOf(key: string, object: JsonObject | undefined): Owner | un
     const name = stringAt(of, "name");
     return { kind: "Service", name, id: `${etcdPrefix}/services/specs/${stringAt(of, "namespace")}/${name}` };
   };
-  const kind = stringAt(object, "kind");
+  const kind = stringAt(version.head, "kind");
+  if (kind !== "IPAddress" && kind !== "Endpoints") return undefined;
+  const [key, object] = [keyText(version.kv.key), version.object];
   if (kind === "IPAddress" && stringAt(object, "spec", "parentRef", "resource") === "services")
     return service(key.replace(/\/ipaddresses\/[^/]*$/, ""), fieldAt(object, "spec", "parentRef"));
   if (kind !== "Endpoints") return undefined;

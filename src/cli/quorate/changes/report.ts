@@ -21,22 +21,20 @@ export interface Listing {
   readonly doubts: readonly string[];
 }
 
-export const partialExitCode = 3;
-
 const managerColumnsMax = 30;
 
 /** Aligns the rows of changes. The column of times is left out if none is known. */
 export class ChangeTable {
   readonly #widths: readonly [action: number, time: number, revision: number, manager: number];
 
-  constructor(changes: Iterable<Change>) {
+  constructor(changes: Iterable<Change>, actionWidth = "changed-back".length) {
     let [time, revision, manager] = [0, "REVISION".length, "MANAGER".length];
     for (const change of changes) {
       if (change.timeMs !== undefined) time = timeText(change.timeMs).length;
       revision = Math.max(revision, String(change.revision ?? "").length);
       manager = Math.max(manager, Math.min(managersText(change).length, managerColumnsMax));
     }
-    this.#widths = ["changed-back".length, time, revision, manager];
+    this.#widths = [actionWidth, time, revision, manager];
   }
 
   header(action: string): string {

@@ -4,7 +4,8 @@ import { NodeDisk } from "../../../platform/node/disk.ts";
 import { mute } from "../../../platform/quiet-logger.ts";
 import { type ChangeOptions, ChangeSet } from "../../../tools/changes/change-set.ts";
 import { resolveWindow } from "../../../tools/changes/window.ts";
-import { ClusterHistory } from "../../../tools/history/cluster-history.ts";
+import { ClusterHistory, retryIfCompacted } from "../../../tools/history/cluster-history.ts";
+import type { Past } from "../../../tools/history/past.ts";
 import type { Scope } from "../../../tools/history/scope.ts";
 import { type Context, openContext } from "../../etcdctl/connect.ts";
 import type { Invocation } from "../../shared/command.ts";
@@ -16,7 +17,8 @@ import { viewOptions } from "../get/view-options.ts";
 import { archiveFlags } from "../history/archive-flags.ts";
 import { withPast } from "../history/past.ts";
 import { readScope, type ScopeRequest } from "../history/read-scope.ts";
-import { type Listing, partialExitCode, printJson, printText } from "./report.ts";
+import { partialExitCode } from "../undelete/run.ts";
+import { type Listing, printJson, printText } from "./report.ts";
 import { readBounds, readChangeOptions } from "./window.ts";
 
 type OptionsFor = (scope: Scope) => ChangeOptions;
@@ -46,18 +48,18 @@ export async function readHistory(
   const hasBackup = invocation.flags.changed("from");
   const bounds = readBounds(invocation);
   if (hasBackup && bounds.since === undefined) throw badArguments("--from needs --since");
-  const opening = open().then(async ({ connect, timeoutMs }) =>
-    ClusterHistory.open(await connect(), request.firstKey, timeoutMs),
-  );
-  // `withPast` reports why the cluster cannot be read.
-  opening.catch(() => undefined);
-  const { range } = request;
-  return withPast(invocation, { range, openCluster: () => opening, cluster: "optional" }, async (past) => {
+  let context: ReturnType<typeof open> | undefined;
+  const openCluster = async (): Promise<ClusterHistory> => {
+    const { connect, timeoutMs } = await (context ??= open());
+    return ClusterHistory.open(await connect(), request.firstKey, timeoutMs);
+  };
+  const read = async (past: Past): Promise<Listing> => {
     const window = await resolveWindow(past, bounds);
     const scope = await request.resolve(past, [window.until, window.since]);
     const changes = await ChangeSet.read(past, window, optionsFor(scope));
     return { changes, window, hasBackup, doubts: [...window.uncovered.map(({ message }) => message), ...past.doubts] };
-  });
+  };
+  return retryIfCompacted(() => withPast(invocation, { range: request.range, openCluster, cluster: "optional" }, read));
 }
 
 async function compareSnapshots(
