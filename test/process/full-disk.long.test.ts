@@ -248,7 +248,8 @@ test("`history --from` and `undelete --from` need temporary space only for the d
     stdout: expect.stringContaining("compacted value"),
   });
   expect(quorate("undelete", "/", `--from=${repository}`, "--dry-run")).toMatchObject({
-    code: 0,
+    // The deletion is later than the snapshot.
+    code: 3,
     stdout: expect.stringContaining("/deleted"),
   });
 });

@@ -187,7 +187,7 @@ revision ${first}: created (version 1, text, 7 B)
       expect(await quorate(["undelete", "/app/"], "n\n")).toMatchObject({ exit: 1 });
       expect(await quorate(["undelete", "/app/", "-w", "json"], "y\n")).toMatchObject({ exit: 1 });
       expect((await quorate(["undelete", "/app/", "--dry-run", "--yes"])).stdout).toContain(
-        `--deletion ${earlier}: /app/old`,
+        `--deletion ${earlier} or --rev ${earlier - 1n}: /app/old`,
       );
       expect(await pairs("/app/")).toEqual({ b: "newer" });
       expect((await quorate(["undelete", "/app/"], "y\n")).stdout).toContain("Restored 1 key");

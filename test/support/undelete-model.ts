@@ -225,7 +225,9 @@ export class UndeleteModel {
    */
   check(request: UndeleteRequest, result: UndeleteResult, { isHistoryComplete }: { isHistoryComplete: boolean }): void {
     const isExact = request.keys !== undefined || request.deletedAt !== undefined;
-    const problem = (isExact ? this.#exactProblem : this.#problem).call(this, request, result, isHistoryComplete);
+    const problem = isExact
+      ? this.#exactProblem(request, result, isHistoryComplete)
+      : this.#problem(request, result, isHistoryComplete);
     if (problem === undefined) return;
     const lines = this.#changes
       .filter(({ key }) => isIn(request.scope, key))

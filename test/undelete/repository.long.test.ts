@@ -43,7 +43,8 @@ async function startMember(flagsOf: (repository: string) => string[], origin?: O
     ]);
     closeClients();
     // After a restore that keeps the cluster ID, a snapshot is saved, but contradicts the abandoned ones.
-    if (exit !== 0 && !(args[1] === "save" && exit === 3)) throw new Error(stderr.toString());
+    const isPartial = args[0] === "undelete" && stdout.includes('"isComplete":false');
+    if (exit !== 0 && !((args[1] === "save" || isPartial) && exit === 3)) throw new Error(stderr.toString());
     return stdout.toString();
   };
   const metric = async (name: string): Promise<number> =>

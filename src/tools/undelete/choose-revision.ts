@@ -3,14 +3,7 @@ import type { ClusterHistory } from "../history/cluster-history.ts";
 import { type Archive, type History, historyBefore, type KeySelection } from "../history/history.ts";
 import type { Past } from "../history/past.ts";
 import { type ChangeLog, type Incarnation, joinChangeLogs, readChangeLog, type UnchangedKeys } from "./change-log.ts";
-import {
-  type Deletion,
-  deletionAt,
-  type Deletions,
-  findDeletions,
-  gapRevisionsMax,
-  lastDeletions,
-} from "./deletions.ts";
+import { type Deletion, deletionAt, type Deletions, findDeletions, lastDeletions } from "./deletions.ts";
 import { keyVersions } from "./key-versions.ts";
 import { findLastValues, type LastValues } from "./last-values.ts";
 import { type Extent, findExtent, laterOwnedKeys } from "./later-deletions.ts";
@@ -218,12 +211,15 @@ function gapDoubts(
   // The deletion of a lasting key would take precedence, however old it is.
   const isRoutine = isLatest && !hasLastingKey(found);
   return log.gaps
-    .filter(({ first }) => deletedAt === undefined || first <= ended + gapRevisionsMax)
+    .filter(({ first }) => deletedAt === undefined || first <= ended)
     .filter(({ last }) => isRoutine || last >= began || last === unboundedAt)
     .map(({ first, last }) =>
       first === began
         ? `The deletion lies in revisions ${first} to ${last}, which the repository lacks. Other changes in them are not restored.`
-        : `The repository lacks revisions ${first} to ${last}. Values and deletions in them are unknown.`,
+        : `The repository lacks revisions ${first} to ${last}. Values and deletions in them are unknown.` +
+          (first > ended && deletedAt === undefined
+            ? ` If this is the deletion that you meant, add --deletion ${began}.`
+            : ""),
     );
 }
 

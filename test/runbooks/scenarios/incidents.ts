@@ -101,7 +101,9 @@ export const incidents: Runbook[] = [
       await m1.api.put("later");
       await m1.etcdctl("compaction", "--physical", await m1.api.revision());
       await expect(runOn(m1, plan)).rejects.toThrow(/history before revision \d+ is compacted/);
-      const [, revision] = /Other deletions.*?(--rev \d+)/s.exec(await runOn(m1, `${plan} --from before-undelete`))!;
+      // The revisions after the snapshot may hide a later deletion, so this plan is partial.
+      const partial = await runOn(m1, `${plan} --from before-undelete && exit 1 || [ $? = 3 ]`);
+      const [, revision] = /Other deletions.*?(--rev \d+)/s.exec(partial)!;
       expect(await runOn(m1, `${undelete} --from before-undelete ${revision}`)).toContain("Restored 2 keys");
       expect(await m1.etcdctl("get", "--prefix", "/registry/")).toBe(before);
     },

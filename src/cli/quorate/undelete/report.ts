@@ -157,9 +157,12 @@ function otherDeletionLines({ choice: { others }, times }: Proposal): string[] {
   const lines = others.map((deletion) => {
     const { began, members } = deletion;
     const keys = shown(members[0].key) + (members.length > 1 ? ` and ${members.length - 1} more` : "");
-    return `--deletion ${began}: ${keys} (${span(deletion, times)})`;
+    return `--deletion ${began} or --rev ${began - 1n}: ${keys} (${span(deletion, times)})`;
   });
-  return ["Other deletions, and the flag that selects each:", ...listed(lines, listedDeletionsMax)];
+  return [
+    "Other deletions; --deletion restores one, and --rev all that follow too:",
+    ...listed(lines, listedDeletionsMax),
+  ];
 }
 
 function listed(lines: readonly string[], max = listedKeysMax): string[] {
