@@ -1,4 +1,4 @@
-/** Runs seeded bursts on quorate and on upstream etcd with the same memory limit. See docs/internals/bursts.md. */
+/** Runs seeded bursts on quorate and on upstream etcd with the same memory limit. See bench/bursts/README.md. */
 import { randomInt } from "node:crypto";
 import { mkdirSync, mkdtempSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
