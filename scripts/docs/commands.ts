@@ -6,9 +6,11 @@ import {
   connectionFlagsOf,
   exampleLines,
   exitCodesOf,
+  formatFlagName,
   runnablePaths,
   unknownCommandExitCode,
 } from "../../src/cli/quorate/command-line/contract.ts";
+import { archiveFlags } from "../../src/cli/quorate/history/archive-flags.ts";
 import { program } from "../../src/cli/quorate/program.ts";
 import { type CommandPath, pathName } from "../../src/cli/shared/command.ts";
 import { ExitCode } from "../../src/cli/shared/failure.ts";
@@ -17,6 +19,20 @@ import { usageLine } from "../../src/cli/shared/usage.ts";
 import { anchorOf, code, codeBlock, page, plain, table } from "./markdown.ts";
 
 const flagHeader = ["Flag", "Type", "Default", "Description"];
+
+/** Listed once. A command that has all flags of a group links to it. */
+const flagGroups = [
+  {
+    title: "S3 flags",
+    introduction: "See [S3 settings](s3.md). `--s3-as-of` is listed with the commands that have it.",
+    specs: s3WriteFlags,
+  },
+  {
+    title: "History flags",
+    introduction: "They select the backup from which a command [reads the past](undelete.md#reading-backups).",
+    specs: archiveFlags.filter((spec) => !s3WriteFlags.includes(spec)),
+  },
+];
 
 export function commandsPage(): string {
   const paths = runnablePaths([program.root]);
@@ -31,17 +47,20 @@ export function commandsPage(): string {
     table(["Command", "Purpose"], overview),
     "## Exit codes",
     `Every command exits with ${ExitCode.BadArguments} if a flag or an argument is unknown, missing or invalid. An unknown ` +
-      `command exits with ${unknownCommandExitCode}. Each command's section lists its other codes.`,
+      `command exits with ${unknownCommandExitCode}, and a \`--write-out\` format that only \`etcdctl\` has with ${ExitCode.BadFeature}. ` +
+      "Each command's section lists its other codes, and its formats unless they are `simple` and `json`.",
     "## Global flags",
     "Commands that connect to a cluster use the flags and environment variables of `etcdctl`. On a Kubernetes " +
       "control-plane node, they [need none](../operations/connecting.md).",
     table(["Flag and variable", ...flagHeader.slice(1)], globalRows),
-    "## S3 flags",
-    "See [S3 settings](s3.md). `--s3-as-of` is listed with the commands that have it.",
-    table(
-      flagHeader,
-      s3WriteFlags.map((spec) => flagRow(spec)),
-    ),
+    ...flagGroups.flatMap(({ title, introduction, specs }) => [
+      `## ${title}`,
+      introduction,
+      table(
+        flagHeader,
+        specs.map((spec) => flagRow(spec)),
+      ),
+    ]),
     ...paths.flatMap(commandSection),
   ]);
 }
@@ -49,12 +68,15 @@ export function commandsPage(): string {
 function commandSection(path: CommandPath): string[] {
   const command = path[path.length - 1];
   const specs = commandFlagsOf(path).filter(({ name }) => name !== "help");
-  const hasS3Flags = s3WriteFlags.every((spec) => specs.includes(spec));
+  const groups = flagGroups.filter((group) => group.specs.every((spec) => specs.includes(spec)));
   const rows = specs
-    .filter((spec) => !(hasS3Flags && s3WriteFlags.includes(spec)))
+    .filter((spec) => !groups.some((group) => group.specs.includes(spec)))
+    .filter(({ name }) => name !== formatFlagName || command.formats !== undefined)
     .map((spec) => flagRow(spec, command.requiredFlags?.includes(spec.name)));
   const exitRows = exitCodesOf(command)
-    .filter(([exitCode]) => exitCode !== String(ExitCode.BadArguments))
+    .filter(
+      ([exitCode]) => exitCode !== String(ExitCode.BadArguments) && command.exitCodes?.[Number(exitCode)] !== undefined,
+    )
     .map(([exitCode, meaning]) => [exitCode, plain(meaning)]);
   const description = command.description?.trim().split("\n\n") ?? [];
   return [
@@ -63,9 +85,11 @@ function commandSection(path: CommandPath): string[] {
     codeBlock(usageLine(path)),
     ...description.map((paragraph) => (/^ /m.test(paragraph) ? codeBlock(paragraph) : plain(paragraph))),
     codeBlock(exampleLines(command).join("\n")),
-    table(flagHeader, rows),
-    ...(hasS3Flags ? ["It also takes the [S3 flags](#s3-flags)."] : []),
-    table(["Exit code", "Meaning"], exitRows),
+    ...(rows.length === 0 ? [] : [table(flagHeader, rows)]),
+    ...(groups.length === 0
+      ? []
+      : [`It also takes the ${groups.map(({ title }) => `[${title}](#${anchorOf(title)})`).join(" and the ")}.`]),
+    ...(exitRows.length === 0 ? [] : [table(["Exit code", "Meaning"], exitRows)]),
   ];
 }
 
