@@ -92,7 +92,7 @@ function deployment(name: string, container: object): Item {
   const labels = { app: name };
   const template = { metadata: { labels }, spec: { containers: [{ name: "app", ...container }] } };
   // The Pods stay pending, so a rollout must not wait for them.
-  const strategy = { rollingUpdate: { maxUnavailable: "100%" } };
+  const strategy = { type: "RollingUpdate", rollingUpdate: { maxUnavailable: "100%" } };
   return object("apps/v1", "Deployment", name, { spec: { selector: { matchLabels: labels }, strategy, template } });
 }
 

@@ -77,6 +77,8 @@ export const nightlyFiles: readonly string[] = [
   "test/tls/auto-join.long.test.ts",
   // test/control-plane/undelete-addresses.test.ts, test/control-plane/stored-formats.test.ts
   "test/control-plane/undelete.test.ts",
+  // test/changes
+  "test/control-plane/changes.test.ts",
   // test/undelete/names.test.ts, src/tools/kubernetes/manifest.test.ts, src/tools/kubernetes/encryption-config.test.ts
   "test/control-plane/names-and-manifests.test.ts",
   // test/cluster/stalled-disk.test.ts, test/interop/power-loss/apply-ahead.test.ts
