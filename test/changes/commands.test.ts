@@ -8,6 +8,7 @@ import { methods } from "../../src/client/methods.ts";
 import { AlarmRequest_AlarmAction, AlarmType } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { bytes, get, put } from "../support/client.ts";
 import { eventually } from "../support/eventually.ts";
+import { message, protobufObject } from "../support/kubernetes-values.ts";
 import { program, runAsync } from "../support/process.ts";
 import { type ChangesJson, Member, type RevertJson, storedObject } from "./member.ts";
 
@@ -136,6 +137,46 @@ describe("changes", () => {
     expect(await valuesOf("/key")).toEqual(["three"]);
   });
 
+  test("reports a time that the backup does not cover, which revert refuses", async () => {
+    await write("/key", "one");
+    expect(await member.quorate("backup", "save", `--dir=${member.repository}`)).toMatchObject({ exit: 0 });
+    await write("/key", "two");
+    const timeMs = Date.now() + 1;
+    await eventually("the time has passed", () => Date.now() > timeMs);
+    const window = [`--from=${member.repository}`, `--since=${new Date(timeMs).toISOString()}`];
+    const uncovered = expect.stringContaining("the backup does not cover") as unknown;
+    expect(await member.json(3, "changes", ...window)).toMatchObject({
+      doubts: [uncovered],
+      changes: [{ key: "/key" }],
+    });
+    expect(await member.quorate("revert", ...window, "--yes")).toMatchObject({ exit: 1, stderr: uncovered });
+    expect(await valuesOf("/key")).toEqual(["two"]);
+  });
+
+  test("tells a change of status from a change of content in protobuf", async () => {
+    const pod = (label: string, node: string, phase: string, manager: string): Promise<unknown> => {
+      const metadata = message(
+        [1, "web"],
+        [3, "shop"],
+        [5, "uid"],
+        [11, message([1, "app"], [2, label])],
+        [17, message([1, manager])],
+      );
+      const value = protobufObject("v1", "Pod", [1, metadata], [2, message([10, node])], [3, message([1, phase])]);
+      return member.client.call(methods.put, { key: bytes(keyOf("Pod", "web")), value });
+    };
+    await pod("a", "", "Pending", "first");
+    const start = await since();
+    await pod("a", "", "Running", "status");
+    await pod("a", "", "Running", "ownership");
+    await pod("b", "", "Running", "label");
+    await pod("b", "node", "Failed", "spec");
+    expect(await member.json(0, "changes", start)).toMatchObject({
+      changes: [{ type: "changed", kind: "Pod", name: "web", managers: ["label", "spec"] }],
+      hidden: { status: 1, unchanged: 1 },
+    });
+  });
+
   test.each([
     [["changes", "--since=00:00"], "needs --from"],
     [["changes", "--since=soon"], "is not a time"],
@@ -145,8 +186,8 @@ describe("changes", () => {
     [["changes", "--snapshot=a"], "give --snapshot twice"],
     [["changes", "--snapshot=a", "--snapshot=b", "--since=1"], "excludes --since"],
     [["revert", "/a"], "revert needs --since"],
-  ])("rejects %j", async (args, message) => {
-    expect(await member.quorate(...args)).toMatchObject({ exit: 128, stderr: expect.stringContaining(message) });
+  ])("rejects %j", async (args, text) => {
+    expect(await member.quorate(...args)).toMatchObject({ exit: 128, stderr: expect.stringContaining(text) });
   });
 });
 
