@@ -260,6 +260,9 @@ revision ${first}: created (version 1, text, 7 B)
       for (const selection of ["/mutex/", `--key=${key}`])
         expect(await undelete(selection)).toMatchObject({ isComplete: false, skipped: [{ key, reason: "released" }] });
       expect(await pairs("/mutex/")).toEqual({ config: "x" });
+      await put(client, key, "a registration", ID);
+      await remove(key);
+      expect(await undelete(`--key=${key}`)).toMatchObject({ restored: 1 });
     });
 
     test("--key restores exactly the named keys, and --deletion exactly one deletion with its values", async () => {
@@ -641,6 +644,17 @@ revision ${first}: created (version 1, text, 7 B)
       const { keys, skipped } = await undelete("-n", "clients", "--etcd-prefix=/k8s");
       expect(skipped).toEqual([]);
       expect(keys.map(({ key }) => key)).toEqual([...Object.keys(objects), "/k8s/namespaces/clients"].sort());
+    });
+
+    test("an encrypted object is not taken for an owner of another kind with its name", async () => {
+      const cron = manifest("CronJob", "db");
+      await store("/k8s/namespaces/homonym", manifest("Namespace", "homonym"));
+      await store("/k8s/cronjobs/homonym/db", cron);
+      await store("/k8s/jobs/homonym/migrate", manifest("Job", "migrate", { owner: cron }));
+      await put(client, "/k8s/secrets/homonym/db", "k8s:enc:aescbc:v1:key1:\x01");
+      for (const path of ["secrets/homonym/db", "jobs/homonym/migrate"]) await remove(`/k8s/${path}`);
+      for (const selection of ["/k8s/secrets/homonym/db", "--namespace=homonym"])
+        expect((await undelete(selection, "--dry-run")).keys).toMatchObject([{ key: "/k8s/secrets/homonym/db" }]);
     });
 
     test("a volume that would be reclaimed is not restored without its claim", async () => {

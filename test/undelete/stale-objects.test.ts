@@ -96,7 +96,12 @@ const rotated = { [otherSecret]: encrypted("new") };
 const cases: Readonly<Record<string, Case>> = {
   "a key in use": { before: { [otherSecret]: encrypted("old") }, deleted: old, after: restart, expected: ["restored"] },
   "a retired key": { deleted: old, after: rotated, expected: ["key-retired"] },
-  "a key that is still configured": { deleted: old, after: rotated, keys: ["new", "old"], expected: ["restored"] },
+  "a key that is still configured": {
+    deleted: old,
+    after: rotated,
+    keys: ["new", "old"],
+    expected: ["key-unconfirmed"],
+  },
   "a key that is not configured": { deleted: old, keys: ["new"], expected: ["key-retired"] },
   "an outdated configuration": { deleted: old, after: rotated, keys: ["old", "new"], expected: ["key-retired"] },
   "a key name with another secret": { deleted: old, keys: ["old=other"], expected: ["key-retired"] },
@@ -111,6 +116,11 @@ const cases: Readonly<Record<string, Case>> = {
     deleted: { [secret]: plainSecret },
     after: rotated,
     expected: ["key-retired"],
+  },
+  "the only plain value, after a restart": {
+    deleted: { [secret]: plainSecret },
+    after: restart,
+    expected: ["key-unconfirmed"],
   },
   "an encrypted value, after encryption was disabled": {
     deleted: old,
@@ -164,7 +174,12 @@ const cases: Readonly<Record<string, Case>> = {
   "a removed alpha version": { deleted: claim("v1alpha2"), expected: ["version-removed"] },
   "a version of a later release": { deleted: claim("v2"), expected: ["version-removed"] },
   "a beta version that is stored but not served": { deleted: claim("v1beta2"), expected: ["restored"] },
-  "such a version, after a restart": { deleted: claim("v1beta2"), after: restart, expected: ["version-unconfirmed"] },
+  "such a version, after a restart": {
+    before: { "resourceclaims/bank/gpu": object("resource.k8s.io/v1", "ResourceClaim") },
+    deleted: claim("v1beta2"),
+    after: restart,
+    expected: ["version-unconfirmed"],
+  },
   "an allocated claim, with its Pod": {
     deleted: {
       "pods/shop/p": object("v1", "Pod", { spec: { resourceClaims: [{ resourceClaimName: "gpu" }] } }),

@@ -24,8 +24,10 @@ export interface Candidate {
   readonly pinnedUids: ReadonlySet<string>;
   /** Its deletion is neither the chosen one nor a consequence of it. */
   readonly isUnrelated: boolean;
-  /** It has a lease, and its holder may have deleted it. */
-  readonly mayBeReleased: boolean;
+  /** The user gave its whole key. */
+  readonly isNamed: boolean;
+  /** The request that deleted it deleted other keys too. */
+  readonly isDeletedTogether: boolean;
 }
 
 /** The plan is held in memory. */
@@ -69,12 +71,13 @@ export async function readCandidates(scope: Scope, choice: Choice, sources: Sour
   await visitVersions(scope, choice.laterRevisions, sources, (kv) => add(kv, present.retained.get(keyText(kv.key))));
   const sorted = [...candidates.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
   const unrelated = unrelatedKeys(sorted, choice);
-  const isNamed = (key: string): boolean => scope.keys !== undefined || key === keyText(range.key);
-  return sorted.map((candidate) => {
-    const { key, lease } = candidate;
-    const mayBeReleased = lease !== 0n && !isNamed(key) && !choice.deletedTogether.has(key);
-    return { ...candidate, isUnrelated: unrelated.has(key), mayBeReleased };
-  });
+  return sorted.map(({ key, ...candidate }) => ({
+    key,
+    ...candidate,
+    isUnrelated: unrelated.has(key),
+    isNamed: scope.keys !== undefined || key === keyText(range.key),
+    isDeletedTogether: choice.deletedTogether.has(key),
+  }));
 }
 
 export function candidateOf(kv: KeyValue, exists: boolean, scope: Scope): Candidate {
@@ -90,7 +93,8 @@ export function candidateOf(kv: KeyValue, exists: boolean, scope: Scope): Candid
     facts,
     pinnedUids: exists || facts === undefined ? none : pinnedUids(facts.isEncrypted ? undefined : kv.value, object),
     isUnrelated: false,
-    mayBeReleased: false,
+    isNamed: false,
+    isDeletedTogether: false,
   };
 }
 

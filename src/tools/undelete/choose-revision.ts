@@ -18,6 +18,8 @@ export interface Choice extends LastValues, Extent {
   readonly doubts: readonly string[];
   /** The user gave the revision, and the changes from there to this one were not read. */
   readonly unreadUntil?: bigint | undefined;
+  /** The deletion began in a gap of the backup, which ends with this revision. */
+  readonly gapEnd?: bigint | undefined;
   /** Undefined if the user gave the revision. */
   readonly deletion: Deletion | undefined;
   /** The other deletions in the history that was searched, newest first. */
@@ -119,6 +121,7 @@ export async function chooseRevision(scope: Scope, sources: Sources, wanted: Wan
       ...startDoubts(deletion, search, scope, isLatest, compacted),
     ],
     deletion,
+    gapEnd: log.gaps.find(({ first }) => first === deletion.began)?.last,
     others: listed.filter((other) => other !== deletion).reverse(),
     laterOwned: isLatest ? laterOwnedKeys(log, deletion) : [],
     clusterScoped: deletion.isNamespace ? during.map(({ key }) => key) : [],
@@ -143,7 +146,11 @@ async function findDeletion(scope: Scope, { cluster, archive, space }: Sources, 
     const current = currentNamespace(log, scope);
     let found = findDeletions(log, namespace?.key);
     const select = (): Deletion | undefined => {
-      if (deletedAt !== undefined) return deletionAt(found, deletedAt);
+      if (deletedAt !== undefined) {
+        // What was deleted in a gap is placed at its first revision.
+        const gap = log.gaps.find(({ first, last }) => first <= deletedAt && deletedAt <= last);
+        return deletionAt(found, gap?.first ?? deletedAt);
+      }
       if (scope.keys !== undefined) return lastDeletions(log);
       const mustBeNamespace = namespace !== undefined && current === undefined && log.oldest > 1n;
       return mustBeNamespace ? found.counted.findLast(({ isNamespace }) => isNamespace) : found.counted.at(-1);
@@ -215,7 +222,8 @@ function gapDoubts(
     .filter(({ last }) => isRoutine || last >= began || last === unboundedAt)
     .map(({ first, last }) =>
       first === began
-        ? `The deletion lies in revisions ${first} to ${last}, which the repository lacks. Other changes in them are not restored.`
+        ? `The deletion lies in revisions ${first} to ${last}, which the repository lacks. Every key that was deleted in them ` +
+          `gets its value of revision ${first - 1n}, which may be outdated. If that is what you want, add --rev ${first - 1n}.`
         : `The repository lacks revisions ${first} to ${last}. Values and deletions in them are unknown.` +
           (first > ended && deletedAt === undefined
             ? ` If this is the deletion that you meant, add --deletion ${began}.`

@@ -9,7 +9,15 @@ import { placeOf } from "../kubernetes/layout.ts";
 import { definitionsPath } from "../kubernetes/resources.ts";
 import type { Candidate } from "./candidates.ts";
 import { type Choice, historyUpTo, type Sources } from "./choose-revision.ts";
-import { inspectObject, instancesPath, isDisposable, mayOwn, type ObjectFacts } from "./object-facts.ts";
+import {
+  inspectObject,
+  instancesPath,
+  isDisposable,
+  mayOwn,
+  type ObjectFacts,
+  opaqueIdentities,
+  opaqueIdentity,
+} from "./object-facts.ts";
 
 export interface Dependents {
   /** The last version of each that was not terminating. The key may exist again. */
@@ -103,8 +111,8 @@ class Causes {
   readonly #began = new Map<string, bigint>();
 
   add(facts: ObjectFacts, began: bigint): void {
-    const { resource, namespace, name, uid, isOpaque } = facts;
-    this.#began.set(isOpaque ? `name ${namespace}/${name}` : `uid ${uid}`, began);
+    const { resource, name, uid, isOpaque } = facts;
+    this.#began.set(isOpaque ? opaqueIdentity(facts) : `uid ${uid}`, began);
     if (isNamespace(facts)) this.#began.set(`namespace ${name}`, began);
     if (resource === definitionsPath) this.#began.set(`resource ${instancesPath(facts)}`, began);
   }
@@ -113,7 +121,7 @@ class Causes {
   of({ namespace, resource, owners }: ObjectFacts): bigint | undefined {
     const first = (...names: string[]): bigint | undefined =>
       names.map((name) => this.#began.get(name)).find((began) => began !== undefined);
-    const ofOwners = owners.map(({ uid, name }) => first(`uid ${uid}`, `name ${namespace}/${name}`, `name /${name}`));
+    const ofOwners = owners.map((owner) => first(`uid ${owner.uid}`, ...opaqueIdentities(namespace, owner)));
     // The garbage collector keeps an object while any of its owners exists.
     const isCollected = !ofOwners.includes(undefined);
     return first(`namespace ${namespace}`, `resource ${resource}`) ?? (isCollected ? ofOwners.at(0) : undefined);

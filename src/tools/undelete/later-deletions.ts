@@ -4,7 +4,7 @@
  */
 import { type ChangeLog, type Incarnation, lastIncarnations } from "./change-log.ts";
 import { type Deletion, gapRevisionsMax } from "./deletions.ts";
-import type { ObjectFacts } from "./object-facts.ts";
+import { type ObjectFacts, opaqueIdentities, opaqueIdentity } from "./object-facts.ts";
 
 export interface Extent {
   /** Keys that the deletion removed itself. */
@@ -64,17 +64,20 @@ export function unrelatedKeys(
   const unrelated = new Set(deletedSeparately);
   const dependents = new Map<string, (typeof objects)[number][]>();
   for (const object of objects) {
-    for (const { kind, name } of object.facts?.owners ?? []) {
-      // The owner may be cluster-scoped, or encrypted and thus of unknown kind. An earlier undelete may have changed its UID.
-      for (const owner of [object.facts?.namespace, ""].flatMap((it) => [`${it}/${kind}/${name}`, `${it}//${name}`]))
-        (dependents.get(owner) ?? dependents.set(owner, []).get(owner))?.push(object);
+    const { namespace = "", owners = [] } = object.facts ?? {};
+    for (const owner of owners) {
+      // The owner may be cluster-scoped, or encrypted. An earlier undelete may have changed its UID.
+      const names = [namespace, ""].map((scope) => `${scope}/${owner.kind}/${owner.name}`);
+      for (const name of [...names, ...opaqueIdentities(namespace, owner)])
+        dependents.getOrInsert(name, []).push(object);
     }
   }
   // A set's iterator also visits what is added during the loop.
   const owners = new Set(objects.filter(({ key }) => removed.has(key)));
   for (const { facts } of owners) {
     if (facts === undefined) continue;
-    for (const dependent of dependents.get(`${facts.namespace}/${facts.kind}/${facts.name}`) ?? []) {
+    const name = facts.isOpaque ? opaqueIdentity(facts) : `${facts.namespace}/${facts.kind}/${facts.name}`;
+    for (const dependent of dependents.get(name) ?? []) {
       unrelated.delete(dependent.key);
       owners.add(dependent);
     }

@@ -5,7 +5,7 @@ import { decodeStored } from "../kubernetes/decode.ts";
 import { arrayAt, fieldAt, type Json, stringAt } from "../kubernetes/json.ts";
 import { isOfOtherServer, type Layout, locateObject } from "../kubernetes/layout.ts";
 import type { RegistryKey } from "../kubernetes/registry-key.ts";
-import { definitionsPath } from "../kubernetes/resources.ts";
+import { builtInResources, definitionsPath } from "../kubernetes/resources.ts";
 import { type Address, addressesOf, calledServicesOf, deviceClaimsOf, podCidrsOf } from "./requirements.ts";
 import { type Definition, definitionOf, type StoredForm, storedFormOf, unencrypted } from "./stored-form.ts";
 
@@ -87,6 +87,20 @@ export const definitionPath = ({ resource }: RegistryKey): string =>
 
 /** The resource that a definition defines. */
 export const instancesPath = ({ name }: RegistryKey): string => name.replace(/^([^.]*)\.(.*)$/, "$2/$1");
+
+/** What the key of an opaque object shows of it as an owner: the kind of a built-in object, or the group of a custom one. */
+export function opaqueIdentity(place: RegistryKey): string {
+  const { resource, namespace, name } = place;
+  const kind = builtInResources().find(({ path }) => path === resource)?.singulars[0];
+  return `opaque ${namespace}/${kind ?? (isCustom(place) ? resource.split("/")[0] : "")}/${name}`;
+}
+
+/** Each {@link opaqueIdentity} that may be the owner of an object in the namespace. */
+export function opaqueIdentities(namespace: string, { group, kind, name }: OwnerReference): string[] {
+  return [namespace, ""].flatMap((scope) =>
+    [kind.toLowerCase(), group || [], ""].flat().map((type) => `opaque ${scope}/${type}/${name}`),
+  );
+}
 
 export function isDisposable({ resource }: RegistryKey): boolean {
   return resource === "events" || allocations.has(resource);

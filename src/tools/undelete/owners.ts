@@ -1,7 +1,13 @@
 /** Resolves owner references the way Kubernetes' garbage collector will, once the plan is carried out. */
 import type { Candidate } from "./candidates.ts";
 import type { LiveState } from "./live-state.ts";
-import { generatedResources, type ObjectFacts, type OwnerReference } from "./object-facts.ts";
+import {
+  generatedResources,
+  type ObjectFacts,
+  opaqueIdentities,
+  opaqueIdentity,
+  type OwnerReference,
+} from "./object-facts.ts";
 import { isUuid } from "./uids.ts";
 
 export type Owner =
@@ -14,6 +20,8 @@ export type Owner =
 
 const identity = (namespace: string, { group, kind, name }: OwnerReference): string =>
   `${namespace}/${group}/${kind}/${name}`;
+const identityOf = (facts: ObjectFacts): string =>
+  facts.isOpaque ? opaqueIdentity(facts) : identity(facts.namespace, facts);
 
 export class Owners {
   readonly #live = new Map<string, ObjectFacts>();
@@ -24,11 +32,11 @@ export class Owners {
   constructor(candidates: readonly Candidate[], restored: ReadonlySet<Candidate>, live: LiveState) {
     this.#restored = restored;
     for (const facts of live.objects.values()) {
-      if (facts !== undefined && !facts.isTerminating) this.#live.set(identity(facts.namespace, facts), facts);
+      if (facts !== undefined && !facts.isTerminating) this.#live.set(identityOf(facts), facts);
     }
     for (const candidate of candidates) {
       const { facts } = candidate;
-      if (facts !== undefined) this.#candidates.set(identity(facts.namespace, facts), candidate);
+      if (facts !== undefined) this.#candidates.set(identityOf(facts), candidate);
     }
   }
 
@@ -46,13 +54,13 @@ export class Owners {
       const isWanted = wasRestored || !generatedResources.includes(resource);
       return canRewrite && isWanted ? { state: "live", uid: live.uid } : { state: "recreated" };
     }
-    // Only the name of an encrypted object is known. It is taken for the owner.
-    const encrypted = { ...reference, group: "", kind: "" };
-    const encryptedCandidate = find(this.#candidates, encrypted);
+    // The UID of an encrypted object is unknown. It is taken for the owner if its key fits.
+    const encrypted = opaqueIdentities(namespace, reference);
+    const encryptedCandidate = encrypted.map((each) => this.#candidates.get(each)).find((each) => each !== undefined);
     if (encryptedCandidate !== undefined && this.#restored.has(encryptedCandidate)) {
       return { state: "restored", candidate: encryptedCandidate };
     }
-    if (find(this.#live, encrypted) !== undefined) return { state: "live", uid: reference.uid };
+    if (encrypted.some((each) => this.#live.has(each))) return { state: "live", uid: reference.uid };
     return { state: "gone", candidate: wasOwner ? candidate : undefined };
   }
 }

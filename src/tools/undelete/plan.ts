@@ -141,7 +141,7 @@ export function makePlan(candidates: readonly Candidate[], live: LiveState, opti
 }
 
 function keyObstacle(
-  { key, value, lease, facts, isUnrelated, mayBeReleased }: Candidate,
+  { key, value, lease, facts, isUnrelated, isNamed, isDeletedTogether }: Candidate,
   live: LiveState,
   options: PlanOptions,
 ): Obstacle | undefined {
@@ -151,9 +151,10 @@ function keyObstacle(
   if (isUnrelated && facts?.isTerminating !== true) return { reason: "deleted-later" };
   if (options.oversized?.has(key) === true) return { reason: "too-large" };
   if (lease !== 0n && !live.leases.has(lease) && !options.detachLeases) return { reason: "lease-expired" };
-  // The holder of a lock or an election knows its key by the create revision, which a restored key does not have.
-  const isLock = lease !== 0n && key.endsWith(`/${lease.toString(16)}`);
-  if (isLock || (mayBeReleased && live.leases.has(lease))) return { reason: "released" };
+  // The key of etcd's Lock or Election ends with its lease, as a service's registration may. Only that of a Lock is empty.
+  const isNamedByLease = lease !== 0n && key.endsWith(`/${lease.toString(16)}`);
+  const mayBeReleased = isNamedByLease || (!isDeletedTogether && live.leases.has(lease));
+  if ((mayBeReleased && !isNamed) || (isNamedByLease && value.length === 0)) return { reason: "released" };
   if (facts === undefined) return undefined;
   if (facts.isTerminating) return { reason: "terminating" };
   if (facts.isAllocated) return { reason: "allocated" };

@@ -74,6 +74,7 @@ function keyVerdict(
   const isPlain = encryption === unencrypted;
   // A later value with the same key name may have another secret.
   if (same.some(({ oldest }) => isPlain || oldest <= servers.revision)) return undefined;
+  const doubt = { doubt: "key-unconfirmed", detail: encryption } as const;
   const configured = decryptor?.encryptionsFor(resource)?.map(encryptionText);
   if (configured !== undefined) {
     if (!configured.includes(encryption)) return retired("the encryption configuration lacks it");
@@ -84,17 +85,18 @@ function keyVerdict(
     const isRead = ({ form }: Usage): boolean =>
       configured.includes(form.encryption) && (form.kind !== "" || form.encryption.startsWith("kms"));
     const isWritten = latest === undefined || latest.newest < modRevision || latest.form.encryption === configured[0];
-    if (usage.every(isRead) && isWritten) return undefined;
+    // The file may have changed since the API servers read it.
+    const isPlausible = same.length > 0 || (isPlain && configured[0] === encryption);
+    if (usage.every(isRead) && isWritten) return isPlausible ? undefined : doubt;
     return retired("the encryption configuration is not the one with which the live values were written");
   }
-  const doubt = { doubt: "key-unconfirmed", detail: encryption } as const;
   const later = usage.find(({ form, newest }) => form.encryption !== encryption && newest > modRevision);
   if (same.length > 0) return servers.hasRestarted === false && later === undefined ? undefined : doubt;
   if (later !== undefined) return retired(`later values have ${later.form.encryption}, and no live one has this`);
   if (servers.hasRestarted === true && !isPlain)
     return retired("no live value has it, and an API server has restarted since");
   // An API server can also reload its keys without a restart.
-  return !isPlain || (usage.length > 0 && servers.hasRestarted === true) ? doubt : undefined;
+  return !isPlain || servers.hasRestarted === true ? doubt : undefined;
 }
 
 function kindVerdict({ kind }: StoredForm, usage: readonly Usage[]): Verdict | undefined {

@@ -86,9 +86,7 @@ export async function selectVersions(
   versions: readonly KeyValue[],
 ): Promise<Selection> {
   const sources = sourcesOf(past);
-  const candidates = inKeyOrder(
-    versions.map((kv) => ({ ...candidateOf(kv, false, scope), mayBeReleased: kv.lease !== 0n })),
-  );
+  const candidates = inKeyOrder(versions.map((kv) => candidateOf(kv, false, scope)));
   // Only these need the comparison of the API servers, for which a database may have to be rebuilt.
   const mayBeStale = candidates.some(
     ({ facts }) => facts !== undefined && (facts.isEncrypted || /alpha|beta/.test(facts.form.apiVersion)),

@@ -19,7 +19,7 @@ const explanations: Readonly<Record<SkipReason, string>> = {
   allocation: "the API server maintains its allocation records and its own leases",
   "deleted-later": "the key was removed separately, like a finished Job; --key restores it",
   released:
-    "the key is a lock, or the holder of its lease may have released it, so it would block all waiters; --key restores one that is no lock of etcd's",
+    "the key may be a lock that its holder has released, and would block all waiters; --key restores it, unless it is an empty key of etcd's Lock",
   "too-large":
     "the key and the check that it is absent exceed the request limit; raise the members' --max-request-bytes, or put it with etcdctl",
   "lease-expired": "the lease has expired; --detach-leases restores the key without one",
@@ -31,8 +31,8 @@ const explanations: Readonly<Record<SkipReason, string>> = {
   "prerequisite-skipped": "the object needs another one that is skipped",
   undecodable: "the API server could not decode the value, and would fail to list the whole resource",
   "key-retired":
-    "the API server may be unable to decrypt the value, and would fail to list the whole resource; if it has the key, or " +
-    `once you have added it, pass its file as --encryption-config; or, with a file that has the key, ${createAgain}`,
+    "the API server may be unable to decrypt the value, and would fail to list the whole resource; if its file lacks the key, " +
+    `add it and restart every API server; then pass that file as --encryption-config; or, with a file that has the key, ${createAgain}`,
   "version-dropped":
     "the API server would fail to list the whole resource; add the version to the CustomResourceDefinition and repeat, or " +
     `${createAgain}, in a current version`,
@@ -92,14 +92,20 @@ function sectionsText(sections: readonly (readonly string[])[]): string {
   return texts.filter((text) => text !== "").join("\n");
 }
 
-function sourceLine({ scope, choice: { revision, deletion, others }, isFromRepository, times }: Proposal): string {
+function sourceLine({
+  scope,
+  choice: { revision, deletion, others, gapEnd },
+  isFromRepository,
+  times,
+}: Proposal): string {
   const source = `Source: revision ${revision} in ${isFromRepository ? "the backup repository" : "the cluster's history"}`;
   if (deletion === undefined) return `${source}.`;
   const isLatest = scope.keys === undefined && others.every(({ began }) => began < deletion.began);
   const what = deletion.isNamespace
     ? `deletion of namespace ${scope.namespace?.name}`
     : `${isLatest ? "latest " : ""}deletion`;
-  return `${source}, the last before the ${what} (${span(deletion, times)}).`;
+  const when = gapEnd === undefined ? span(deletion, times) : `between revisions ${deletion.began} and ${gapEnd}`;
+  return `${source}, the last before the ${what} (${when}).`;
 }
 
 function restoredLines({ choice, plan, batches }: Proposal): string[] {
