@@ -1,6 +1,6 @@
 /** The Changes screen in Chromium, on quorate and upstream etcd, with and without a backup. */
 import { createCipheriv } from "node:crypto";
-import { readdirSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Browser, Locator, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
@@ -88,10 +88,11 @@ describe.each(sampleOf(["etcd", "quorate"]))("%s", (product) => {
   /** Backs up the writes of `act`, and then compacts them. @returns the revision before them. */
   async function backUpAndCompact(client: Client, repository: string, act: () => Promise<unknown>): Promise<number> {
     const reach = async (revision: number): Promise<number> => {
-      const list = () => runAsync(program("quorate"), ["backup", "list", `--dir=${repository}`]);
-      await eventually("the backup has the revision", async () =>
-        (await list()).stdout.includes(`revision ${revision}`),
-      );
+      await eventually("a restorable window has the revision", async () => {
+        const { stdout } = await runAsync(program("quorate"), ["backup", "list", `--dir=${repository}`, "-w", "json"]);
+        const timelines = JSON.parse(stdout) as { windows: { to: { revision: number } }[] }[];
+        return timelines.some(({ windows }) => windows.some(({ to }) => to.revision >= revision));
+      });
       return revision;
     };
     const before = await reach(await put(client, "mark", "before"));
@@ -210,7 +211,12 @@ describe.each(sampleOf(["etcd", "quorate"]))("%s", (product) => {
     await put(client, "key", "value");
     const consoleProcess = await startConsole();
     const page = await openPage(browser, consoleProcess.url, "changes");
-    const started = eventually("the read has started", () => consoleProcess.children().at(0) ?? false, { pauseMs: 1 });
+    // Before the child has loaded its program, stopping it would also stop the console.
+    const isReader = (pid: number): boolean =>
+      readFileSync(`/proc/${pid}/cmdline`, "utf8").includes("--history-reader");
+    const started = eventually("the read has started", () => consoleProcess.children().find(isReader) ?? false, {
+      pauseMs: 1,
+    });
     await Promise.all([started.then((pid) => process.kill(pid, "SIGSTOP")), press(page, "Show changes")]);
     await shows(page, "Reading the history");
     expect(await consoleProcess.call("list")).toMatchObject({ total: 1 });

@@ -1,6 +1,6 @@
 /** Keys as strings with one character per byte. They compare in etcd's order and survive JSON and URLs. */
-import { isUtf8 } from "node:buffer";
 import { asBuffer, prefixEnd } from "../../../base/bytes.ts";
+import { textOf } from "../../../base/escaped-bytes.ts";
 import { printableKey } from "../../../base/printable-key.ts";
 import { shellQuote } from "../../../base/shell-quote.ts";
 import type { ByteString, Name } from "../api.ts";
@@ -31,9 +31,7 @@ export function nameOf(id: ByteString, shownFrom = 0): Name {
 
 /** Quoted for a shell, in printable characters. No argument can contain a zero byte. */
 export function shellWord(id: ByteString): string {
-  const bytes = Buffer.from(id, "latin1");
-  if (isUtf8(bytes)) return shellQuote(bytes.toString());
-  return `$'${id.replace(/[^\w/.-]/g, (byte) => `\\${byte.charCodeAt(0).toString(8).padStart(3, "0")}`)}'`;
+  return shellQuote(textOf(toBytes(id)));
 }
 
 export function prefixRange(prefix: ByteString): KeyRange {
