@@ -126,7 +126,7 @@ export interface DeletedKeys {
   readonly resolution: number;
   /** Whether the user's roles cover only a part of the prefix. */
   readonly isFiltered: boolean;
-  /** Restores those of `keys` that have the latest revision. Undefined if there are none, or one cannot be an argument. */
+  /** Restores those of `keys` that have the latest revision. Undefined if no command can select them. */
   readonly command: string | undefined;
 }
 

@@ -60,7 +60,8 @@ export async function listDeletedKeys(
       resolution,
       compactRevision: Number(history.compactRevision),
       isFiltered: keys.isFiltered,
-      command: undeleteCommand(shell, latestKeys, latest),
+      // For several keys, undelete reads the range between them.
+      command: keys.isFiltered && latestKeys.length > 1 ? undefined : undeleteCommand(shell, latestKeys, latest),
     };
   };
   for (let attempt = 1; ; attempt++) {
