@@ -11,7 +11,7 @@ import { program } from "../support/process.ts";
 const iso = (timeMs: number): string => new Date(timeMs).toISOString();
 
 test("get, space and history read the past, and a time after the end needs an idle cluster", async () => {
-  const { client, server, repository, play, backedUp, quorate } = await startContinuous();
+  const { client, kill, repository, play, backedUp, quorate } = await startContinuous();
   const from = `--from=${repository}`;
   const object = (data: string, ...managers: string[]): string => {
     const managedFields = managers.map((manager) => ({ manager, operation: "Update", time: "2026-01-01T00:00:00Z" }));
@@ -41,7 +41,7 @@ test("get, space and history read the past, and a time after the end needs an id
     /^revision 3: modified.*\nat \S+Z by kubectl-edit$[^]*^revision 2: created.*\nat \S+Z by helm$/m,
   );
   const [{ keys, live, history }] = JSON.parse((await quorate("space", "-w", "json")).stdout);
-  await server.kill();
+  await kill();
   expect([await get(), await get("--rev=4"), await get(`--time=${earlier}`)]).toEqual(["new", "old", "old"]);
   expect(await get(`--time=${idle}`, "--command-timeout=100ms")).toContain("no cluster confirms");
   expect(await space()).toMatchObject([{ keys, live, history }]);
@@ -53,6 +53,25 @@ test("get, space and history read the past, and a time after the end needs an id
   });
   expect((await quorate("space", from, "--since=6")).stdout).toMatch(/^\/c\/logs\/ +\+6\.\d kB/m);
   expect((await quorate("space", "--since=6")).stderr).toContain("--since needs --from");
+});
+
+test("a time among writes that were uploaded later is refused, and a restart of an idle member is no gap", async () => {
+  const { repository, play, backedUp, restart, quorate } = await startContinuous();
+  const get = (timeMs: number) => quorate("get", "/c/a", `--from=${repository}`, `--time=${iso(timeMs)}`);
+  await play("a=1");
+  await backedUp();
+  const idle = await moment();
+  await restart();
+  await play("a=2");
+  await backedUp();
+  await restart([]);
+  await play("a=3");
+  const unknown = await moment();
+  await play("a=4");
+  await restart();
+  await backedUp();
+  expect((await get(idle)).stdout).toMatch(/^1$/m);
+  expect(await get(unknown)).toMatchObject({ exit: 1, stderr: expect.stringContaining("does not cover") });
 });
 
 test("with snapshots alone, a time is covered only if nothing was written between it and a snapshot", async () => {

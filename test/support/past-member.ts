@@ -17,10 +17,12 @@ interface Ports {
   readonly peer: number;
 }
 
+const portsOf = ({ port, peerUrl }: ServerProcess): Ports => ({ client: port, peer: Number(new URL(peerUrl).port) });
+
 export async function startPastMember(flagsOf: (repository: string) => string[] = () => [], ports?: Ports) {
   const folder = temporaryFolder();
   const repository = join(folder, "repository");
-  const server = await ServerProcess.start({
+  let server = await ServerProcess.start({
     dataDir: join(folder, "data"),
     args: flagsOf(repository),
     ...(ports && { ports }),
@@ -57,7 +59,11 @@ export async function startPastMember(flagsOf: (repository: string) => string[] 
   return {
     folder,
     repository,
-    server,
+    kill: () => server.kill(),
+    restart: async (args = flagsOf(repository)): Promise<void> => {
+      await server.kill();
+      server = await ServerProcess.start({ dataDir: join(folder, "data"), args, ports: portsOf(server) });
+    },
     client,
     quorate,
     play,
@@ -77,7 +83,7 @@ export async function startPastMember(flagsOf: (repository: string) => string[] 
     /** Replaces the member with an empty one that has the same IDs. */
     reinstall: async () => {
       await server.kill();
-      return startPastMember(flagsOf, { client: server.port, peer: Number(new URL(server.peerUrl).port) });
+      return startPastMember(flagsOf, portsOf(server));
     },
   };
 }

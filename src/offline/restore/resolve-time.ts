@@ -53,12 +53,15 @@ export async function resolveTime(
   const isUnread = next?.isEncrypted === true && identities.length === 0;
   const marks = [before];
   let untimedIndex = 0;
+  /** A late segment without a mark at its end does not state its revision. */
+  let hasLateEnd = false;
   if (next !== undefined && !isUnread) {
     for await (const link of readChain(repository, { timeline: timeline.id, from: before, toIndex: next.index })) {
       const start = marks[marks.length - 1].index;
       marks.push(...link.marks.filter(({ index }) => index > start));
       const isMarked = marks[marks.length - 1].index === link.segment.index;
       if (!isMarked) marks.push(pointOf(link.segment));
+      hasLateEnd ||= !isMarked && link.untimedIndex >= link.segment.index;
       untimedIndex = Math.max(untimedIndex, isMarked ? link.untimedIndex : link.segment.index);
     }
   }
@@ -72,12 +75,13 @@ export async function resolveTime(
   const isStepped = notes.some((note) => note.kind === "step" && note.fromMs <= timeMs && timeMs < note.toMs);
   const warnings: string[] = [];
   if (isSetBack || isStepped || others.length > 1) warnings.push(clockWarning(timeMs, point, others));
-  if (following !== undefined && point.index < untimedIndex)
+  const isUntimed =
+    hasLateEnd || marks.some(({ index, revision }) => index <= untimedIndex && revision > point.revision);
+  if (following !== undefined && isUntimed)
     warnings.push(
       `the writes after revision ${point.revision} were uploaded without their times: they were made before ` +
         `${formatTime(following.timeMs)}, possibly before ${formatTime(timeMs)}, and are not included; select them with --to-revision`,
     );
-  const isUntimed = marks.some(({ index, revision }) => index <= untimedIndex && revision > point.revision);
   return { point, unread: isUnread ? next : undefined, isUntimed, warnings };
 }
 
