@@ -17,12 +17,16 @@ export function gzip(bytes: Uint8Array): Uint8Array {
   return gzipSync(bytes);
 }
 
-/** @param bytesMax - maximum output size. @returns owned bytes, or the error, with the message of Go's reader. */
-export function gunzip(bytes: Uint8Array, bytesMax: number): Uint8Array | GunzipFailure {
+/**
+ * @param bytesMax - maximum output size.
+ * @param chunkSize - the output is produced in buffers of this size, and copied unless one suffices.
+ * @returns owned bytes, or the error, with the message of Go's reader.
+ */
+export function gunzip(bytes: Uint8Array, bytesMax: number, chunkSize = 16 << 10): Uint8Array | GunzipFailure {
   if (bytes.length === 0) return { kind: "header", reason: "EOF" };
   if (bytes.length < headerBytes) return { kind: "header", reason: "unexpected EOF" };
   try {
-    return gunzipSync(bytes, { maxOutputLength: bytesMax });
+    return gunzipSync(bytes, { maxOutputLength: bytesMax, chunkSize });
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === "ERR_BUFFER_TOO_LARGE") return { kind: "too-large", reason: "" };
     const text = messageOf(error);

@@ -1,5 +1,6 @@
 /** Downloads, checks, decrypts and decodes a segment. */
 import { createHash } from "node:crypto";
+import { asBuffer } from "../../base/bytes.ts";
 import { messageOf } from "../../base/errors.ts";
 import { gunzip } from "../../platform/gzip.ts";
 import { decryptBytes } from "../encrypt.ts";
@@ -7,6 +8,8 @@ import type { ObjectStore } from "../store/object-store.ts";
 import type { Segment } from "./keys.ts";
 import { DamageError, isDamage, type Repository } from "./repository.ts";
 import { decodeSegment, fingerprintOf, type SegmentContents, segmentBytesMax } from "./segment.ts";
+
+const chunkBytesMax = 8 << 20;
 
 /** @returns the stored bytes. @throws {Error} that names the object. */
 export async function downloadSegment({ store }: Pick<Repository, "store">, segment: Segment): Promise<Uint8Array> {
@@ -62,7 +65,10 @@ export async function openSegment(
   if (segment.isEncrypted && identities.length === 0) throw new Error(`${url} is encrypted: give --identity-file`);
   let contents: SegmentContents;
   try {
-    const plain = gunzip(segment.isEncrypted ? await decryptBytes(identities, stored) : stored, segmentBytesMax);
+    const packed = asBuffer(segment.isEncrypted ? await decryptBytes(identities, stored) : stored);
+    // gzip ends with the size of its content. With some room to spare, zlib needs only one buffer.
+    const size = packed.length < 4 ? 0 : packed.readUInt32LE(packed.length - 4);
+    const plain = gunzip(packed, segmentBytesMax, Math.min(size + 64, chunkBytesMax));
     if ("kind" in plain) throw new Error(plain.reason || "it is too large");
     contents = decodeSegment(Buffer.from(plain.buffer, plain.byteOffset, plain.length));
   } catch (cause) {
