@@ -215,7 +215,8 @@ export class RepositoryArchive implements Archive {
   }
 
   async findAbsence(selection: KeySelection, before: bigint): Promise<Absence | undefined> {
-    if (this.#traceRevision < before) return undefined;
+    const isRebuilt = (this.#pieces.at(-1)?.oldest ?? Infinity) < before;
+    if (isRebuilt || this.#traceRevision < before) return undefined;
     const { repository, searchedBytesMax = searchedBytesDefault } = this.#options;
     const spans = (await this.#listed()).own.filter((span) => this.#limitOf(span) > 0);
     const openBase = (base: Base): Promise<Tx> => this.#database.openBase(base);
@@ -270,6 +271,8 @@ export class RepositoryArchive implements Archive {
   }
 
   async #plan(target: RestoreTarget): Promise<RestorePlan> {
+    // The listing names the other clusters if the wanted one is missing.
+    if (this.#clusterId !== undefined) await this.#listed();
     const plan = await planRestore(this.#options.repository, target, "nearest");
     this.#clusterId ??= plan.clusterId;
     if (!this.#isOwn(plan)) throw this.#foreignClusterError([plan.clusterId]);
