@@ -10,6 +10,7 @@ import { client } from "./client.ts";
 import { help, parseCommandLine } from "./command-line.ts";
 import { faults } from "./faults/compare.ts";
 import { follower } from "./follower.ts";
+import { history } from "./history/compare.ts";
 import { kubernetes } from "./kubernetes/compare.ts";
 import { leases } from "./leases.ts";
 import { limits } from "./limits.ts";
@@ -39,6 +40,7 @@ const implementations: { [Name in ScenarioName]: (options: OptionsOf<Name>) => P
   "slow-disks": slowDisks,
   operations,
   follower,
+  history,
   large,
   size,
   maintenance,

@@ -52,13 +52,16 @@ const guarded = decodeTxnRequest(
  * each request because the revision changes. Uses the specialized codec: with the generated one, the load generator
  * costs as much as the server.
  */
-export function guardedPut(key: Uint8Array, modRevision: number): Uint8Array {
+export function guardedPut(key: Uint8Array, modRevision: number, content = value): Uint8Array {
   const [compare] = guarded.compare;
   const [success] = guarded.success;
   const [failure] = guarded.failure;
   compare.key = key;
   compare.modRevision = modRevision;
-  if (success.kind === "put") success.put.key = key;
+  if (success.kind === "put") {
+    success.put.key = key;
+    success.put.value = content;
+  }
   if (failure.kind === "range") failure.range.key = key;
   return encodeTxnRequest(guarded);
 }

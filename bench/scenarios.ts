@@ -181,6 +181,15 @@ export const scenarios = {
       json,
     },
   },
+  history: {
+    summary: "A restore, `changes` and a mistyped key on an encrypted repository, beside the previous release",
+    options: {
+      megabytes: withDefault(positive, 350),
+      minutes: withDefault(count, 360),
+      baseline: text("a directory with another quorate executable; default: the previous release"),
+      json,
+    },
+  },
   large: {
     summary: "Reads, snapshot, restart and compaction of a database of large values",
     options: {
