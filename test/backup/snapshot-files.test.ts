@@ -38,11 +38,16 @@ test("each format is read under any name, in the order of the revisions, also af
     "static_kuberesources.tar.gz": gzipSync(createTar([{ name: "pod.yaml", data: "kind: Pod" }])),
     "cron.log.gz": gzipSync("saved"),
     "z-plain.json": "{}",
+    done: "",
     "next.db.part": (await snapshot("a=5")).subarray(0, 8192),
   });
   await play("-a o=1 compact");
   const key = `--identity-file=${folder}/key`;
   expect((await quorate("history", "/c/a", from, key)).stdout.match(/^\+\d/gm)).toEqual(["+4", "+3", "+2", "+1"]);
+  expect((await quorate("history", "/c/a", from, key, "--base=x")).stdout.match(/^\+\d/gm)).toEqual(["+3"]);
+  expect((await quorate("history", "/c/a", from, key, "--base=v")).stderr).toContain(
+    'no readable base or snapshot "v"',
+  );
   const undeleted = await quorate("undelete", "/c/a", "--yes", from, key);
   expect(undeleted.stderr).not.toMatch(/tar\.gz|cron|\.part|installation/);
   expect(await get(client, "/c/a")).toBe("4");
@@ -86,6 +91,17 @@ test("a snapshot of another cluster or installation is never used silently", asy
 
   await play("-kept -a -o o=1 compact");
   expect((await undelete(`--from=${folder}/2`, "--dry-run")).stderr).toContain("no key confirms");
+});
+
+test.each([
+  ["etcd-snapshot-2", ""],
+  ["etcd-snapshot-2", "Error: context deadline exceeded"],
+  ["latest.db", ""],
+])("a failed job's %s with the content %j stops a restore of the latest state", async (name, content) => {
+  const { folder, snapshot, quorate } = await startPastMember();
+  const old = await snapshot("a=old");
+  const from = directoryOf(join(folder, "snapshots"), { "first.db": old, "etcd-snapshot-1": old, [name]: content });
+  expect(await quorate("restore", from, "--dry-run")).toMatchObject({ exit: 1, stderr: expect.stringContaining(name) });
 });
 
 test("a corrupt or truncated snapshot is named, and an older one is not taken in its place", async () => {

@@ -169,7 +169,8 @@ test("--cluster-id selects the snapshots of the cluster that this one was restor
   await expect(undelete(selected, "--time=0s ago")).rejects.toThrow("the backup does not cover");
   for (const point of ["--rev=2", `--time=${facts?.createdAt}`])
     expect(await undelete(selected, point, "--dry-run")).toContain("Restore 1 key");
-  await undelete(selected);
+  // The snapshot does not show what was written after it.
+  expect(await member.undelete("/c/", from, selected)).toMatchObject({ isComplete: false });
   expect(await get(member.client, "/c/a")).toBe("saved");
 });
 

@@ -2,7 +2,7 @@
  * Finds snapshots under any name, as `etcdctl snapshot save` and the Kubernetes distributions write them. Content decides what is
  * a snapshot. Such a file states neither a time nor a cluster ID, but it lists every member that its cluster ever had.
  */
-import { join } from "node:path";
+import { extname, join } from "node:path";
 import { parseBackupName } from "../../backup/catalog.ts";
 import type { Base } from "../../backup/repository/keys.ts";
 import type { Repository } from "../../backup/repository/repository.ts";
@@ -51,17 +51,21 @@ export interface SearchOptions {
   readonly clusterIds: readonly string[];
 }
 
+type Inspected = Omit<SnapshotFile, "clusterId" | "modifiedMs"> & { readonly memberIds: readonly bigint[] };
+
 /** Hidden files, downloads in progress, and records. */
 const skippedName = /^\.|\.(part|partial|tmp|json)$/;
+
+const patternOf = (name: string): string => name.replaceAll(/\d+/g, "0");
 
 /** Unpacks each compressed file once. @throws {Error} if `only` is no readable snapshot. */
 export async function findSnapshotFiles(repository: Repository, options: SearchOptions): Promise<SnapshotFiles> {
   const { store } = repository;
   const { disk, isLocal, only } = options;
-  const found = [];
-  const unreadable = [];
+  const found: (Inspected & Pick<SnapshotFile, "modifiedMs">)[] = [];
+  const failed: { key: string; size: number; problem: string; modifiedMs: number; isOtherData: boolean }[] = [];
   for await (const { key, size } of store.list("", { namePrefix: only ?? "" })) {
-    const isSkipped = size === 0 || skippedName.test(key) || parseBackupName(key) !== undefined;
+    const isSkipped = skippedName.test(key) || parseBackupName(key) !== undefined;
     if (only === undefined ? isSkipped : key !== only) continue;
     const modifiedMs = isLocal ? ((await disk.statAsync(join(store.url, key)))?.modifiedMs ?? 0) : 0;
     try {
@@ -69,10 +73,18 @@ export async function findSnapshotFiles(repository: Repository, options: SearchO
     } catch (error) {
       const isFinal = error instanceof InvariantError || (error instanceof StoreError && error.isTransient);
       if (isFinal || only !== undefined) throw error;
-      if (!(error instanceof UnpackError && error.isOtherData))
-        unreadable.push({ problem: messageOf(error), modifiedMs });
+      const isOtherData = error instanceof UnpackError && error.isOtherData;
+      failed.push({ key, size, problem: messageOf(error), modifiedMs, isOtherData });
     }
   }
+  // A failed job may leave anything under a snapshot's name, and most often nothing.
+  const [patterns, extensions] = [patternOf, extname].map((part) => new Set(found.map(({ key }) => part(key))));
+  const unreadable = failed.filter(
+    ({ key, size, isOtherData }) =>
+      !isOtherData ||
+      patterns.has(patternOf(key)) ||
+      (size === 0 && extname(key) !== "" && extensions.has(extname(key))),
+  );
   found.sort((a, b) => a.revision - b.revision || a.modifiedMs - b.modifiedMs);
   return { snapshots: withClusterIds(found, options.clusterIds), unreadable, isSingle: only !== undefined };
 }
@@ -81,11 +93,11 @@ async function inspect(
   repository: Repository,
   { key, size }: Pick<Base, "key" | "size">,
   options: SearchOptions,
-): Promise<Omit<SnapshotFile, "clusterId" | "modifiedMs"> & { readonly memberIds: readonly bigint[] }> {
+): Promise<Inspected> {
   const given = { name: `${repository.store.url}/${key}` };
   const format = await sniff(repository, key);
   if (format === undefined || format === "tar")
-    throw new UnpackError(given, "is no etcd snapshot", { isOtherData: true });
+    throw new UnpackError(given, size === 0 ? "is empty" : "is no etcd snapshot", { isOtherData: true });
   const base = {
     key,
     size,

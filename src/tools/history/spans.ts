@@ -7,6 +7,7 @@ import { summarizeTimelines, type TimelineSummary } from "../../backup/repositor
 import type { Timeline } from "../../backup/repository/timeline.ts";
 import { sampleWindows } from "../../backup/repository/windows.ts";
 import type { Backups } from "../../offline/restore/restore-plan.ts";
+import { isSelected } from "../../offline/restore/select-base.ts";
 import { listSavedSnapshots, type SavedSnapshot } from "../../offline/restore/select-snapshot.ts";
 import type { Absence } from "./history.ts";
 
@@ -32,15 +33,18 @@ export interface Spans {
 }
 
 export async function listSpans(
-  { store, timeline, files }: Backups,
+  repository: Backups,
   isOwn: (backup: { readonly clusterId: string }) => boolean,
 ): Promise<Spans> {
-  const found = files?.snapshots ?? [];
+  const { store, timeline, files, base } = repository;
+  const named = files?.snapshots.find((file) => isSelected(repository, file));
+  const found = named === undefined ? (files?.snapshots ?? []) : [named];
   const unrecorded = found.filter(isOwn).map((snapshot): Span => {
     const { key: name, compactRevision: oldest, revision } = snapshot;
     return { name, oldest, from: revision, to: revision, snapshot };
   });
-  if (files?.isSingle === true) return { own: unrecorded, summaries: [], isEmpty: false };
+  if (named !== undefined || (files?.isSingle === true && base === undefined))
+    return { own: unrecorded, summaries: [], isEmpty: false };
   const snapshots = timeline === undefined ? await listSavedSnapshots(store) : [];
   const backups = [];
   for (const { key, clusterId } of snapshots.filter(isOwn))
@@ -54,6 +58,9 @@ export async function listSpans(
     snapshot: { ...byKey.get(name)!, ...(facts && { timeMs: Date.parse(facts.createdAt) }) },
   }));
   const { summaries } = await summarizeTimelines(store, timeline);
+  const known = files?.isSingle === true ? [] : [...snapshots, ...summaries.flatMap(({ bases }) => bases)];
+  if (base !== undefined && !known.some((each) => isSelected(repository, each)))
+    throw new Error(`${store.url} has no readable base or snapshot ${JSON.stringify(base)}`);
   for (const summary of summaries.filter((each) => isOwn(each.timeline))) {
     const name = `timeline ${summary.timeline.id}`;
     for (const { from, to } of (await sampleWindows(store, summary)).windows)
