@@ -27,9 +27,14 @@ export function writeArchive(target: string, title: string, scratch: string): vo
   compress(scratch, title, target);
 }
 
-/** Writes the folder `name` of `parent` as a tarball. With GNU tar, the same files give the same bytes. */
+/** Writes the folder `name` of `parent` as a compressed tarball. */
 export function compress(parent: string, name: string, target: string): void {
+  writeTar(target, parent, ["-z", name]);
+}
+
+/** With GNU tar, the same files give the same bytes. @param words - tar's further options, then names in `parent`. */
+export function writeTar(target: string, parent: string, words: readonly string[]): void {
   const isGnu = execFileSync("tar", ["--version"], { encoding: "utf8" }).includes("GNU");
   const reproducible = isGnu ? ["--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--mtime=@0"] : [];
-  execFileSync("tar", [...reproducible, "-czf", target, "-C", parent, name]);
+  execFileSync("tar", [...reproducible, "-cf", target, "-C", parent, ...words]);
 }

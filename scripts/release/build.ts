@@ -11,6 +11,7 @@ import { filesOf, type Release, releaseFolder } from "./layout.ts";
 import { rewriteManifest } from "./manifest.ts";
 import { selectRuntime } from "./runtime.ts";
 import { checkServes, onLoopback, printingPid } from "./serves.ts";
+import { writeTools } from "./tools.ts";
 
 /** Builds dist/ and empties release/. @returns the commit that dist/ records. */
 export function buildSources(): string {
@@ -45,7 +46,7 @@ export async function buildPortableFiles(release: Release, scratch: string): Pro
   writeChart(release, files.chart, scratch);
 }
 
-/** The executables and the image for this architecture. Both are built from the archive in release/. */
+/** The executables, the tools and the images for this architecture. All are built from the archive in release/. */
 export async function buildNativeFiles(release: Release, isDryRun: boolean, scratch: string): Promise<void> {
   const files = filesOf(release);
   const [executables, image] = [files.executables(process.arch), files.image(process.arch)];
@@ -59,8 +60,18 @@ export async function buildNativeFiles(release: Release, isDryRun: boolean, scra
   compress(scratch, name, executables);
   await checkTarball(release, executables, "", scratch);
 
-  console.log(`== ${image}`);
   const buildah = buildahIn(scratch);
+  console.log(`== ${files.tools(process.arch)}, ${files.toolsImage(process.arch)}`);
+  writeTools(source, release.version, runtime, scratch);
+  unpack(files.tools(process.arch), join(scratch, "installed-tools"));
+  const inTools = loadImage(buildah, files.toolsImage(process.arch));
+  for (const quorate of [[join(scratch, "installed-tools", "bin", "quorate")], [...inTools(), "quorate"]]) {
+    const printed = run([...quorate, "version"]);
+    if (!printed.includes(`Version: ${release.version}\n`))
+      throw new Error(`the tools report another version:\n${printed}`);
+  }
+
+  console.log(`== ${image}`);
   if (isDryRun) imitateBaseImage(buildah, runtime);
   else pullBaseImage(buildah);
   writeImage(buildah, release, source, image);

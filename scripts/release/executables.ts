@@ -5,16 +5,14 @@ import { readSbom, sbomPath, withRuntime, writeSbom } from "../sbom/document.ts"
 import { run } from "./command.ts";
 import type { Runtime } from "./runtime.ts";
 
-/** @param source - a built checkout or the unpacked archive. */
-export function writeExecutables(source: string, runtime: Runtime, folder: string): void {
+/** @param source - a built checkout or the unpacked archive. @param only - the programs; by default all, with their units. */
+export function writeExecutables(source: string, runtime: Runtime, folder: string, only?: readonly string[]): void {
   const { bin } = JSON.parse(readFileSync(join(source, "package.json"), "utf8")) as { bin: object };
-  run(["sh", "deploy/make-executables.sh", runtime.program, resolve(folder), ...Object.keys(bin)], { cwd: source });
-  for (const file of [
-    "LICENSE",
-    "dist/THIRD-PARTY-LICENSES.txt",
-    "deploy/etcd.service",
-    "deploy/quorate-backup.service",
-  ]) {
+  run(["sh", "deploy/make-executables.sh", runtime.program, resolve(folder), ...(only ?? Object.keys(bin))], {
+    cwd: source,
+  });
+  const units = only === undefined ? ["deploy/etcd.service", "deploy/quorate-backup.service"] : [];
+  for (const file of ["LICENSE", "dist/THIRD-PARTY-LICENSES.txt", ...units]) {
     cpSync(join(source, file), join(folder, basename(file)));
   }
   for (const name of ["docs", "CHANGELOG.md", "SECURITY.md"])

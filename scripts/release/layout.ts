@@ -33,12 +33,17 @@ export function imageName({ registry, version }: Release): string {
   return `${registry}/etcd:${imageTag(version)}`;
 }
 
+/** The image is imported, not pulled. No registry can supply another image of this name. */
+export function toolsImageName(version: string): string {
+  return `quorate.invalid/tools:${version}`;
+}
+
 export function chartRepository({ registry }: Release): string {
   return `oci://${registry}/charts`;
 }
 
-export function filesOf({ version }: Release) {
-  const path = (suffix: string): string => join(releaseFolder, `quorate-${version}${suffix}`);
+export function filesOf({ version }: Pick<Release, "version">) {
+  const path = (suffix: string, name = "quorate"): string => join(releaseFolder, `${name}-${version}${suffix}`);
   return {
     npmPackage: path(".tgz"),
     archive: path(".tar.gz"),
@@ -46,11 +51,16 @@ export function filesOf({ version }: Release) {
     chart: path("-chart.tgz"),
     executables: (arch: string) => path(`-linux-${arch}.tar.gz`),
     image: (arch: string) => path(`-image-${arch}.tar`),
+    tools: (arch: string) => path(`-linux-${arch}.tar.gz`, "quorate-tools"),
+    toolsImage: (arch: string) => path(`-image-${arch}.tar`, "quorate-tools"),
   };
 }
 
 /** Every file but the checksums. */
 export function allFiles(release: Release, arches: readonly string[]): string[] {
-  const { executables, image, ...portable } = filesOf(release);
-  return [...Object.values(portable), ...arches.flatMap((arch) => [executables(arch), image(arch)])];
+  const { executables, image, tools, toolsImage, ...portable } = filesOf(release);
+  return [
+    ...Object.values(portable),
+    ...arches.flatMap((arch) => [executables, image, tools, toolsImage].map((file) => file(arch))),
+  ];
 }

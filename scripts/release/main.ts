@@ -2,7 +2,7 @@
  * npm run release -- STAGE --tag vX.Y.Z    runs one stage of .github/workflows/release.yml:
  *
  *     portable   audits, and builds the npm package, the archive, the SBOM and the chart
- *     native     builds the executables and the image for this architecture
+ *     native     builds the executables, the tools and the images for this architecture
  *     publish    writes the checksums, and publishes the files of all architectures
  *
  * npm run release -- --dry-run             runs the first two, and prints what the third would publish

@@ -43,6 +43,7 @@ const writeFiles = `
   title=$PWD/release/quorate-${version}
   for arch in x64 arm64; do
     echo $arch >"$title-linux-$arch.tar.gz"
+    touch release/quorate-tools-${version}-{linux-$arch.tar.gz,image-$arch.tar}
     container=$(buildah from scratch)
     buildah copy $container "$title-linux-$arch.tar.gz" /file
     buildah config --arch \${arch/x64/amd64} --label org.opencontainers.image.revision=$(git rev-parse HEAD) $container
@@ -151,7 +152,7 @@ test.skipIf(lacksRoot)("a publication resumes after each failure, and never repl
   expect(repository.read("home/notes")).toBe(`[A fix](https://${host}/owner/name/blob/${tag}/docs/a.md#b).`);
   const uploaded = repository.read("home/arguments").match(/(?<=^release\/).*/gm);
   const checked = String(bash("cd release && sha256sum --check SHA256SUMS")).match(/.+(?=: OK)/g) ?? [];
-  expect(checked).toHaveLength(8);
+  expect(checked).toHaveLength(12);
   expect(uploaded?.toSorted()).toEqual([...checked, "SHA256SUMS"].toSorted());
 
   repository.write(`release/quorate-${version}.tgz`, "other sources");

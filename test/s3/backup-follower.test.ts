@@ -57,10 +57,10 @@ beforeAll(async () => void (s3 = await startS3Server("SeaweedFS")));
 afterAll(() => s3?.stop());
 
 async function installPod(node: KubeadmNode, run: Run): Promise<Service> {
-  await run(`IMAGE=example.invalid/quorate\n${addPod}`);
+  // test/installation/tools.test.ts imports the image.
+  await run(addPod.replace(/^ctr .*\n/, ""));
   const { spec } = parse(readFileSync(node.path("/etc/kubernetes/manifests/quorate-backup.yaml"), "utf8")) as StaticPod;
   const [container] = spec.containers;
-  expect(container).toMatchObject({ image: "example.invalid/quorate" });
   const mounts = container.volumeMounts.map(({ name, mountPath, readOnly }) => {
     const { path, type } = spec.volumes.find((volume) => volume.name === name)!.hostPath;
     if (type === "DirectoryOrCreate") mkdirSync(node.path(path), { recursive: true });
