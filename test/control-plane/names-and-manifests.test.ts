@@ -329,3 +329,19 @@ test("a deleted object is named in history and undelete", async () => {
   await quorate("undelete", "--kind=ing", "-n", "shop", "--yes");
   await kubectl("", "get", "deploy/web", "ing/web", "sc/fast");
 });
+
+test("revert takes a name", async () => {
+  const { metadata } = await plane.api.do("GET", "/api/v1/namespaces/shop/secrets/login");
+  for (const name of ["secret/login", "sa/robot"]) await kubectl("", "label", name, "mistake=yes");
+  const plan = await quorate(
+    "revert",
+    "secret/login",
+    "-n",
+    "shop",
+    `--since=${metadata.resourceVersion}`,
+    decrypting,
+    "--dry-run",
+  );
+  expect(plan).toContain("login");
+  expect(plan).not.toMatch(/robot|aHVudGVyMg/);
+});
