@@ -2,7 +2,7 @@
  * Reads the messages of one Go package of Kubernetes. `generated.proto` has the field numbers and types; JSON names, inlining
  * and omission rules exist only in the Go struct tags. The two are joined by field number.
  */
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
 export interface ProtoField {
@@ -23,8 +23,6 @@ export interface GoPackage {
   readonly messages: ReadonlyMap<string, readonly ProtoField[]>;
   /** Undefined for a package that registers no API group. */
   readonly group: string | undefined;
-  /** By kind, the minor release of Kubernetes that stops serving this version. */
-  readonly removals: ReadonlyMap<string, number>;
 }
 
 interface GoField {
@@ -59,15 +57,7 @@ export function readGoPackage(directory: string, opaque: ReadonlySet<string>): G
     }
     messages.set(message, fields);
   }
-  const group = /^const GroupName = "(.*)"/m.exec(source)?.[1];
-  return { protoName, messages, group, removals: readRemovals(directory) };
-}
-
-function readRemovals(directory: string): Map<string, number> {
-  const path = join(directory, "zz_generated.prerelease-lifecycle.go");
-  const source = existsSync(path) ? readFileSync(path, "utf8") : "";
-  const functions = source.matchAll(/^func \(in \*(\w+)\) APILifecycleRemoved\(.*\n\treturn 1, (\d+)$/gm);
-  return new Map(functions.map(([, kind, minor]) => [kind, Number(minor)]));
+  return { protoName, messages, group: /^const GroupName = "(.*)"/m.exec(source)?.[1] };
 }
 
 function goSource(directory: string): string {

@@ -6,7 +6,6 @@
  *
  * A type is a scalar, `@Name` for a message with its own JSON form, or a message; without a dot, one of the same package.
  */
-import { removalTable } from "./resource-table.ts";
 import { schemaTable } from "./schema-table.ts";
 
 export interface Field {
@@ -23,7 +22,6 @@ export type Message = ReadonlyMap<number, Field>;
 
 const parsed = new Map<string, Message>();
 let lines: ReadonlyMap<string, string> | undefined;
-let removals: ReadonlyMap<string, number> | undefined;
 
 /** @param name - `apiVersion.Kind`, or the type of a field. */
 export function messageNamed(name: string): Message | undefined {
@@ -35,17 +33,6 @@ export function messageNamed(name: string): Message | undefined {
   const line = lines.get(name);
   if (line !== undefined && !parsed.has(name)) parsed.set(name, parseMessage(name, line));
   return parsed.get(name);
-}
-
-/** The minor release of Kubernetes that stops serving a built-in kind in an alpha or beta version: 25 for `batch/v1beta1` CronJob. */
-export function removalRelease(apiVersion: string, kind: string): number | undefined {
-  removals ??= new Map(
-    removalTable()
-      .trim()
-      .split("\n")
-      .map((line) => [line.split(" ")[0], Number(line.split(" ")[1])]),
-  );
-  return removals.get(`${apiVersion}.${kind}`);
 }
 
 function parseMessage(message: string, line: string): Message {
