@@ -319,6 +319,23 @@ describe("revert", () => {
     expect(await member.mark()).toBe(end + 1);
   });
 
+  test("does not call an object reverted that no controller restores, nor a selection without changes", async () => {
+    const ownerReferences = [{ apiVersion: "v1", kind: "Service", name: "web", uid: "uid" }];
+    await store("ConfigMap", "attached", { data: { a: "1" }, metadata: { ownerReferences } });
+    const start = await since();
+    await store("ConfigMap", "attached", { data: { a: "2" }, metadata: { ownerReferences } });
+    const end = await until();
+    const window = ["revert", start, end, "--dry-run"];
+    expect(await member.quorate(...window)).toMatchObject({
+      exit: 3,
+      stdout: expect.stringMatching(/^No key can be reverted[^]*has an owner/),
+    });
+    const { stdout } = await member.quorate("revert", start, "--dry-run", `--key=${keyOf("ConfigMap", "attached")}`);
+    expect(stdout).toMatch(/^kubectl replace .*attached/m);
+    expect(stdout).toContain(`To repeat or continue this revert, use ${start.replace("=", " ")} --until `);
+    expect((await member.quorate(...window, "--namespace=shpo")).stdout).toMatch(/^No selected key changed/);
+  });
+
   test("prints a command that reverts the revert, whatever the keys contain", async () => {
     const names = ["$(echo no)", 'it\'s; a "key"', "line\nbreak!", "é\u202e"].map((name) =>
       Buffer.from(`/odd/${name}`),

@@ -122,7 +122,9 @@ interface ObjectOptions {
 export function storedObject(kind: string, name: string, options: ObjectOptions = {}): string {
   const { manager = "helm", owner, metadata, ...fields } = options;
   const time = new Date(Date.UTC(2100, 0) + 1000 * second++).toISOString().replace(".000", "");
-  const ownerReferences = owner && [{ apiVersion: "v1", kind: owner[0], name: owner[1], uid: owner.join("-") }];
+  const ownerReferences = owner && [
+    { apiVersion: "v1", kind: owner[0], name: owner[1], uid: owner.join("-"), controller: true },
+  ];
   const managedFields = [{ manager, operation: "Update", apiVersion: "v1", time, fieldsV1: { "f:data": {} } }];
   return JSON.stringify({
     apiVersion: "v1",

@@ -288,7 +288,7 @@ test("the API server rejects the commands after a later write, and an immutable 
     skipped.map(({ key, reason }) => `${key.split("/").at(-1)} ${reason}`).sort();
 
   expect(reasons(await json(`--manager ${applier} --dry-run`, 3))).toEqual([
-    "encrypted other-manager",
+    "encrypted unreadable",
     "trimmed other-manager",
     "web other-manager",
   ]);

@@ -41,6 +41,7 @@ export type SkipReason =
   | "terminating"
   | "has-contents"
   | "owner-changed"
+  | "owned"
   | "unreadable"
   | "no-manifest";
 
@@ -168,7 +169,10 @@ function readItems(changes: ChangeSet, options: PlanOptions): { items: Item[]; l
       const { before, after, isShared } = endsOf(changes.allWrites(change), options.manager);
       if (hasSameContent(before, after)) continue;
       const item = { change, target: before?.kv, last: after?.kv, isShared, dependents: [] };
-      const isOwned = [before, after].flatMap((side) => (side ? ownerOf(side) !== undefined : []));
+      const owners = [before, after].flatMap((side) => (side ? [ownerOf(side)] : []));
+      const isControlled = owners.some((owner) => owner?.isController === true);
+      const isNamed = options.scope.keys?.has(change.key) === true;
+      const isOwned = owners.map((owner) => owner !== undefined && (isControlled || !isNamed));
       const isDeleted = change.type === "deleted" || change.type === "terminating";
       if (isMaintained(change.key, options.scope)) left.push(change.key);
       else if (!isOwned.includes(true)) {
@@ -176,7 +180,10 @@ function readItems(changes: ChangeSet, options: PlanOptions): { items: Item[]; l
         items.push(kept(item));
       } else if (isOwned.includes(false)) skipped.push({ change, reason: "owner-changed" });
       else if (deleted !== undefined && isDeleted) deleted.push(kept(item));
-      else left.push(change.key);
+      // The garbage collector deletes a created dependent with its created owner.
+      else if (isControlled ? !isNamed || top !== undefined : change.type === "created" && top?.type === "created")
+        left.push(change.key);
+      else skipped.push({ change, reason: "owned" });
     }
   }
   return { items, left, skipped };
@@ -220,6 +227,8 @@ function decide(
   const laterRevision = stored?.modRevision ?? recreatedAt;
   if (isLater && !options.overwrites)
     return skip("changed-later", laterRevision === undefined ? "deleted" : `at revision ${laterRevision}`);
+  // The managers of an encrypted object are unknown.
+  if (options.manager !== undefined && (target ?? live)?.isOpaque === true) return skip("unreadable");
   if (item.isShared && !options.overwrites) return skip("other-manager");
   const step = (action: Step["action"]): Step => ({
     action,

@@ -14,6 +14,8 @@ export interface Owner {
   readonly name: string;
   /** The owner's UID or, for a Service's Endpoints and IPAddresses, its key. */
   readonly id: string;
+  /** Otherwise the reference only has the object deleted with its owner. */
+  readonly isController: boolean;
 }
 
 /** Most writes change only a status, which the outline of a protobuf value shows. So the value is decoded on demand. */
@@ -104,12 +106,18 @@ export function ownerOf(version: Version): Owner | undefined {
   const references = arrayAt(version.head, "metadata", "ownerReferences");
   const reference = references.find((each) => fieldAt(each, "controller") === true) ?? references.at(0);
   if (reference !== undefined) {
-    return { kind: stringAt(reference, "kind"), name: stringAt(reference, "name"), id: stringAt(reference, "uid") };
+    const [kind, name, id] = ["kind", "name", "uid"].map((field) => stringAt(reference, field));
+    return { kind, name, id, isController: fieldAt(reference, "controller") === true };
   }
   // These belong to a Service without an owner reference.
   const service = (etcdPrefix: string, of: Json | undefined): Owner => {
     const name = stringAt(of, "name");
-    return { kind: "Service", name, id: `${etcdPrefix}/services/specs/${stringAt(of, "namespace")}/${name}` };
+    return {
+      kind: "Service",
+      name,
+      id: `${etcdPrefix}/services/specs/${stringAt(of, "namespace")}/${name}`,
+      isController: true,
+    };
   };
   const kind = stringAt(version.head, "kind");
   if (kind !== "IPAddress" && kind !== "Endpoints") return undefined;

@@ -14,7 +14,7 @@ export const changeFlags: readonly FlagSpec[] = [
     name: "since",
     type: "string",
     initial: "",
-    usage: 'select the writes after this revision or, with --from, this time, such as 14:00 or "20m ago"',
+    usage: 'select the writes after this revision or, with --from, from this time, such as 14:00 or "20m ago"',
   },
   {
     name: "until",

@@ -172,4 +172,4 @@ function managersText({ managers }: Pick<Change, "managers">): string {
 
 const shown = (text: string): string => shownKey(Buffer.from(text));
 const timeField = (timeMs: number | undefined): string | null => (timeMs === undefined ? null : formatTime(timeMs));
-const timeText = (timeMs: number | undefined): string => timeField(timeMs)?.replace(/\.\d+/, "") ?? "unknown";
+const timeText = (timeMs: number | undefined): string => timeField(timeMs) ?? "unknown";

@@ -35,15 +35,16 @@ export interface Result extends Manifests {
 
 const explanations: Readonly<Record<SkipReason, string>> = {
   "changed-later": "the key changed again after --until; --overwrite reverts that write too",
-  "changed-since-plan": "the key changed after the plan was made; repeat the command for a new plan",
+  "changed-since-plan": "the key changed after the plan was made; repeat the revert for a new plan",
   "other-manager": "another or an unknown manager wrote the key; --overwrite reverts those writes too",
   leased: "the key has a lease, and may be a lock that a client holds; --overwrite deletes it",
   "lease-expired": "the lease of the earlier value has expired; --detach-leases restores the value without one",
   "too-large": "the key exceeds the request limit; raise the members' --max-request-bytes, or put it with etcdctl",
-  terminating: "the object is being deleted, or already was at --since; repeat the command when it is gone",
+  terminating: "the object is being deleted, or already was at --since; repeat the revert when it is gone",
   "has-contents":
     "deleting the object would also delete its contents, which the plan cannot show; check them, and use kubectl delete",
   "owner-changed": "the object gained or lost its owner; change it with kubectl",
+  owned: "the object has an owner, which may not restore it; --key reverts it, unless the owner is its controller",
   unreadable: "the value cannot be decrypted or decoded; --encryption-config decrypts all providers but KMS",
   "no-manifest": "no request to the API server reverts the object",
 };
@@ -73,7 +74,9 @@ export function printPlan(output: Sink, report: Report, diffs: ViewOptions | und
     actionNames.replace.length,
   );
   const range = `from revision ${window.since} to ${window.until}`;
-  if (steps.length === 0) output.write(`Nothing to revert ${range}.\n`);
+  if (changes.groupCount === 0) output.write(`No selected key changed ${range}. Check the selection and the times.\n`);
+  else if (steps.length === 0)
+    output.write(`${isPartial(report, undefined) ? "No key can be reverted" : "Nothing to revert"} ${range}.\n`);
   else output.write(`Revert the changes of ${counted(steps.length, "key")} ${range}:\n${table.header("STEP")}`);
   for (const { action, change, overwrites, live, target } of steps) {
     const later = overwrites === 0n ? "overwrites a later deletion" : `overwrites the later revision ${overwrites}`;
@@ -92,11 +95,12 @@ export function printPlan(output: Sink, report: Report, diffs: ViewOptions | und
       ...hiddenLines(changes, ", which are not reverted"),
       ...gapLines(report),
     ],
+    steps.length === 0 ? [] : [repetitionAdvice(window)],
   ];
   output.write(sectionsText(sections));
 }
 
-export function outcomeText({ revert }: Report, { outcome, directory, commands, undo }: Result): string {
+export function outcomeText({ revert, window }: Report, { outcome, directory, commands, undo }: Result): string {
   const hasUndeleted = revert.undelete !== undefined && outcome.undelete !== undefined && hasNews(revert.undelete);
   const swapped = outcome.done
     .values()
@@ -109,7 +113,7 @@ export function outcomeText({ revert }: Report, { outcome, directory, commands, 
       ? []
       : [
           `Not reverted yet: ${counted(commands.length, "Kubernetes object")}. Run these commands, which print only errors.`,
-          "Each fails with a conflict if its object has changed since; then repeat the revert.",
+          `Each fails with a conflict if its object has changed since; then repeat the revert with ${windowFlags(window)}.`,
           ...commands.map((command) => `  ${command}`),
           "Then delete the manifests, which may contain Secrets:",
           `  rm -r ${shellQuote(directory)}`,
@@ -148,6 +152,12 @@ export function reportJson(report: Report, result: Result | undefined, diffs: Vi
     undo: result?.undo?.command,
     error: outcome?.failure === undefined ? undefined : messageOf(outcome.failure),
   };
+}
+
+export const windowFlags = ({ since, until }: Report["window"]): string => `--since ${since} --until ${until}`;
+
+function repetitionAdvice(window: Report["window"]): string {
+  return `To repeat or continue this revert, use ${windowFlags(window)}. A relative time or an open end would select later writes.`;
 }
 
 function hasNews({ plan }: NonNullable<Revert["undelete"]>): boolean {

@@ -19,7 +19,7 @@ import { withPast } from "../history/past.ts";
 import { readScope } from "../history/read-scope.ts";
 import { isConfirmed, partialExitCode } from "../undelete/run.ts";
 import { ManifestDirectory } from "./manifest-directory.ts";
-import { isPartial, outcomeText, printPlan, reportJson, type Result } from "./report.ts";
+import { isPartial, outcomeText, printPlan, reportJson, type Result, windowFlags } from "./report.ts";
 import { undoCommand } from "./undo-command.ts";
 
 export async function runRevert(invocation: Invocation): Promise<void> {
@@ -74,7 +74,7 @@ export async function runRevert(invocation: Invocation): Promise<void> {
     throw new Error("not confirmed, and nothing was changed; --yes confirms without asking");
   if (result?.outcome.failure !== undefined) {
     const { failure, done } = result.outcome;
-    const advice = `repeat the command with --since ${report.window.since} --until ${report.window.until} to revert the rest`;
+    const advice = `repeat the command with ${windowFlags(report.window)} to revert the rest`;
     const progress = `reverted ${done.size} of ${counted(revert.steps.length, "key")}`;
     throw new Error(`${messageOf(failure)}; ${progress}; ${advice}`, { cause: failure });
   }
