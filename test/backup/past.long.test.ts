@@ -1,5 +1,5 @@
 /** The reader of history against a model. */
-import { cpSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import * as fc from "fast-check";
 import { expect, onTestFinished, test } from "vitest";
@@ -103,6 +103,16 @@ test("any range of revisions is read as the model has it, and what is lost is a 
     expect(await check(both, since, until)).toEqual([]);
     expect(await check(alone, since, until)).toEqual(until > copied ? [[Math.max(since, copied), until]] : []);
   }
+  // A base that is uploaded during the read lacks the revisions before its compaction.
+  const files = readdirSync(copy, { recursive: true, encoding: "utf8" }).sort();
+  const late = files.filter((name) => /\.db(\.gz)?$/.test(name)).slice(1);
+  expect(late).not.toEqual([]);
+  for (const [at, name] of late.entries()) renameSync(join(copy, name), join(folder, `late-${at}`));
+  const overtaken = await open(false);
+  await overtaken.newest();
+  await overtaken.timeOf(2n);
+  for (const [at, name] of late.entries()) renameSync(join(folder, `late-${at}`), join(copy, name));
+  expect(await check(overtaken, 2, copied)).toEqual([]);
   for (let revision = 4; revision < copied; revision++) {
     const { fromMs, toMs } = model[revision];
     expect(await alone.timeOf(BigInt(revision))).toSatisfy((timeMs: number) => fromMs <= timeMs && timeMs <= toMs);

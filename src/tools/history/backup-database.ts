@@ -53,7 +53,11 @@ export class BackupDatabase {
         "nearest",
       );
       if (plan.judgement.verdict === "bad") report(`Warning: ${plan.judgement.reason}`);
-      return this.openPlan(plan, since, source);
+      // A base that was uploaded after the caller's listing may have compacted the revisions that it expects.
+      const isListed = (base: Base): boolean => summary.bases.some(({ key }) => key === base.key);
+      const [base, ...otherBases] = [plan.base, ...plan.otherBases].filter(isListed);
+      const isOvertaken = !isListed(plan.base) && plan.otherBases.some(isListed);
+      return this.openPlan(isOvertaken ? { ...plan, base, otherBases } : plan, since, source);
     }
     const { store } = repository;
     const judgement =
