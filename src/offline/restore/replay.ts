@@ -19,12 +19,6 @@ import type { ChainLink } from "./segment-chain.ts";
 const backendOptions = { batchIntervalMs: 3_600_000, batchLimit: Infinity, noSync: true, pageCacheBytes: 16 << 20 };
 const uncommittedMax = { bytes: 8 << 20, entries: 20_000 };
 const rowsPerStep = 100_000;
-/**
- * A compaction scans the whole database, so several are run as one, once the rows written since the last are this share of it. The
- * file is larger by that much, which for a member's file must stay small beside its quota.
- */
-const deferredShare = 0.25;
-const deferredBytesMax = 64 << 20;
 
 export interface ReplayOptions {
   /** Later compactions than this revision remove nothing. 0 keeps every revision of the base. */
@@ -187,10 +181,9 @@ export class Replay {
     this.#deferredBytes += this.#backend.bufferedBytes;
     await this.#backend.commit();
     if (this.#kept !== undefined || store.pendingCompactions === 0) return;
+    // A compaction scans the whole database, so several are run as one. That enlarges the file, which a member's quota may not allow.
     const isTemporary = this.#options.keepHistoryFrom !== undefined;
-    const { size } = this.#backend;
-    const dueBytes = isTemporary ? size / 2 : Math.min(size * deferredShare, deferredBytesMax);
-    if (!mustCompact && this.#deferredBytes < dueBytes) return;
+    if (isTemporary && !mustCompact && this.#deferredBytes < this.#backend.size / 2) return;
     this.#deferredBytes = 0;
     const pace = this.#slicer.pace("compaction");
     while (store.pendingCompactions > 0) {

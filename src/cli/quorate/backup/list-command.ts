@@ -184,12 +184,9 @@ function noteText(note: Note): string[] {
   return note.kind === "mismatch" ? [`MISMATCH after the base at index ${note.index}; see quorate backup verify`] : [];
 }
 
-export function pointJson({ index, revision, timeMs }: Point): {
-  index: number;
-  revision: number;
-  time: string | null;
-} {
-  return { index, revision, time: Number.isNaN(timeMs) ? null : formatTime(timeMs) };
+/** `time` is empty for a snapshot file, which records none. */
+export function pointJson({ index, revision, timeMs }: Point): { index: number; revision: number; time: string } {
+  return { index, revision, time: Number.isNaN(timeMs) ? "" : formatTime(timeMs) };
 }
 
 function timelineJson(listed: ListedTimeline): object {
