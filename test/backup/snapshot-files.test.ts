@@ -63,7 +63,7 @@ test("each format is read under any name, in the order of the revisions, also af
   expect(JSON.parse((await restore(from, key, "-w", "json")).stdout)).toMatchObject({
     verdict: "unchecked",
     warnings: [],
-    restored: { revision: 6, time: null },
+    restored: { revision: 6, time: "" },
   });
   expect((await quorate("get", "/c/a", `--snapshot=${folder}/out/member/snap/db`)).stdout).toMatch(/^4$/m);
 });
