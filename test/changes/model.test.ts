@@ -103,6 +103,13 @@ test.each(seeds)("random history %i", async (seed) => {
     expect(netOf(listed)).toEqual(expected);
     expect(listed.gaps).toHaveLength(Number(isAcrossGap));
     expect(netOf(await member.json<ChangesJson>(0, "changes", "/app/", ...snapshots))).toEqual(expected);
+    const timed = listed.changes.find(({ time }) => time !== null);
+    expect(timed === undefined).toBe(hasGap);
+    if (timed !== undefined) {
+      const moment = [`--since=${timed.time}`, `--until=${timed.time}`];
+      const { changes } = await member.json<ChangesJson>(0, "changes", "/app/", "--all", from, ...moment);
+      expect(changes.flatMap(({ writes }) => writes.map(({ revision }) => revision))).toContain(timed.revision);
+    }
     for (const { key, type, revision } of listed.changes)
       if (type === "created") expect(revision).toBeLessThanOrEqual(later.get(key)!.modRevision);
     if (first !== windows[0][0] || last !== windows[0][1]) continue;

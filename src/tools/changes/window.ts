@@ -22,11 +22,13 @@ export async function resolveWindow(
   bounds: { readonly since: Bound | undefined; readonly until: Bound | undefined },
 ): Promise<ResolvedWindow> {
   const uncovered: UncoveredTimeError[] = [];
-  const revisionOf = async (bound: Bound): Promise<bigint> => {
+  const revisionOf = async (bound: Bound, isStart = false): Promise<bigint> => {
     // The empty store has revision 1.
     if (typeof bound === "bigint") return bound > 0n ? bound : 1n;
     try {
-      return await past.revisionAt(bound);
+      const revision = await past.revisionAt(bound);
+      // A start includes the writes of its millisecond, so that a listed time selects its write, unless the backup begins there.
+      return isStart ? await past.revisionAt(bound - 1).catch(() => revision) : revision;
     } catch (error) {
       if (!(error instanceof UncoveredTimeError) || error.before === undefined) throw error;
       uncovered.push(error);
@@ -35,7 +37,7 @@ export async function resolveWindow(
   };
   const until = bounds.until === undefined ? await past.newest() : await revisionOf(bounds.until);
   const oldest = past.cluster?.oldest ?? 1n;
-  const since = await revisionOf(bounds.since ?? (oldest <= until ? oldest : 1n));
+  const since = await revisionOf(bounds.since ?? (oldest <= until ? oldest : 1n), true);
   if (since > until) throw new Error(`the start, revision ${since}, is after the end, revision ${until}`);
   return { since, until, uncovered };
 }

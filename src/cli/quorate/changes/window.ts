@@ -15,8 +15,7 @@ export function readBounds(invocation: Invocation): { since: Bound | undefined; 
     const timeMs = timeOfFlag(invocation, name);
     if (timeMs !== undefined && timeMs !== Infinity && !flags.changed("from"))
       throw badArguments(`a time for --${name} needs --from, because only a backup records times; or give a revision`);
-    // Both times are inclusive, so that the time of a listed write selects it.
-    return name === "since" && timeMs !== undefined ? timeMs - 1 : timeMs;
+    return timeMs;
   });
   if (since !== undefined && until !== undefined && typeof since === typeof until && since > until)
     throw badArguments("--since is after --until");
