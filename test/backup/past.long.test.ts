@@ -147,3 +147,30 @@ test("any range of revisions is read as the model has it, and what is lost is a 
     for (const until of [revision, copied]) await check(damaged, 1, until);
   }
 });
+
+test("the counts of writes tell an idle cluster from a backup that was not running", async () => {
+  const { client, folder, repository, play, backedUp, restart } = await startContinuous();
+  const pause = async (): Promise<number> => {
+    const startMs = Date.now();
+    await eventually("a whole second has passed", () => Date.now() > startMs + 3_000);
+    return startMs + 1_500;
+  };
+  await play("a=1").then(backedUp);
+  const idleMs = await pause();
+  await play("a=2").then(backedUp);
+  await restart([]);
+  await play("a=3");
+  const stoppedMs = await pause();
+  await restart();
+  await play("a=4").then(backedUp);
+
+  const platform = createNodePlatform({ log: mute });
+  const cluster = await ClusterHistory.open(client, range.key, 60_000);
+  const options = { platform, cluster, range, path: join(folder, "db"), report: () => undefined };
+  const store = new DirectoryStore(platform, repository);
+  const archive = new RepositoryArchive({ ...options, repository: { store, identities: [] } });
+  onTestFinished(() => archive.close());
+  const buckets = await archive.activity({ sinceMs: 0, untilMs: Date.now(), bucketsMax: 1_000 });
+  const writesAt = (timeMs: number): unknown => buckets.find(({ end }) => end > timeMs)?.writes;
+  expect([writesAt(idleMs), writesAt(stoppedMs)]).toEqual([0, null]);
+});

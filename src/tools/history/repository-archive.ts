@@ -262,7 +262,8 @@ export class RepositoryArchive implements Archive {
   async activity(range: ActivityRange): Promise<ActivityBucket[]> {
     const usable = (await this.#listed()).own.map((span) => ({ ...span, to: this.#limitOf(span) }));
     const { repository, cluster } = this.#options;
-    return countActivity(repository, usable, range, cluster && Number(cluster.newest));
+    const isTimed = async (revision: number): Promise<boolean> => (await this.timeOf(BigInt(revision))) !== undefined;
+    return countActivity(repository, usable, range, isTimed, cluster && Number(cluster.newest));
   }
 
   close(): void {

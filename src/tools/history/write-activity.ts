@@ -1,4 +1,4 @@
-/** Counts a backup's revisions by time. It reads only the names of the segments, so it needs no key and rebuilds nothing. */
+/** Counts a backup's revisions by time. It rebuilds nothing: the segments' names suffice, except after a pause. */
 import type { Point, Repository } from "../../backup/repository/repository.ts";
 import { listSegments, SegmentPages } from "../../backup/repository/segment-listing.ts";
 import type { Span } from "./spans.ts";
@@ -23,12 +23,14 @@ const widthsSeconds = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1_800, 3_600
 /**
  * The first bucket is cut to the start of the backup. Empty without a continuous backup.
  *
+ * @param isTimed - false for a revision that was uploaded late, so that the pause before it was the uploader's.
  * @param clusterRevision - if the backup has reached it, the time since its last write is covered too.
  */
 export async function countActivity(
   { store }: Repository,
   spans: readonly Span[],
   { sinceMs, untilMs, bucketsMax }: ActivityRange,
+  isTimed: (revision: number) => Promise<boolean>,
   clusterRevision = Infinity,
 ): Promise<ActivityBucket[]> {
   const windows = spans.flatMap(({ summary, from, to }) => {
@@ -46,6 +48,7 @@ export async function countActivity(
     end: originMs + (at + 1) * widthMs,
     writes: null,
   }));
+  const unknown = new Set<ActivityBucket>();
   for (const window of windows) {
     const { summary, bases, to } = window;
     const { id } = summary.timeline;
@@ -58,10 +61,13 @@ export async function countActivity(
       if (segment.revision <= reached.revision) continue;
       const bucket = isEarlier(segment) ? undefined : buckets.at(indexOf(segment.timeMs));
       if (bucket !== undefined) bucket.writes = (bucket.writes ?? 0) + segment.revision - reached.revision;
+      const paused = buckets.slice(Math.max(0, indexOf(reached.timeMs) + 1), Math.max(0, indexOf(segment.timeMs)));
+      if (paused.length > 0 && !(await isTimed(reached.revision + 1))) for (const each of paused) unknown.add(each);
       reached = segment;
     }
     const endMs = to >= clusterRevision ? untilMs : Math.max(reached.timeMs, bases[bases.length - 1].timeMs);
-    for (const bucket of buckets) if (bucket.end > bases[0].timeMs && bucket.start <= endMs) bucket.writes ??= 0;
+    for (const bucket of buckets)
+      if (bucket.end > bases[0].timeMs && bucket.start <= endMs && !unknown.has(bucket)) bucket.writes ??= 0;
   }
   return buckets;
 }
