@@ -108,7 +108,12 @@ const cases: Readonly<Record<string, Case>> = {
   "a key name that may have another secret": {
     deleted: old,
     after: { ...restart, [otherSecret]: encrypted("old=other") },
-    expected: ["key-unconfirmed"],
+    expected: ["key-retired"],
+  },
+  "a key that a running API server has used since": {
+    deleted: old,
+    after: { [otherSecret]: encrypted("old") },
+    expected: ["restored"],
   },
   "the only encrypted value": { deleted: old, expected: ["key-unconfirmed"] },
   "the only encrypted value, after a restart": { deleted: old, after: restart, expected: ["key-retired"] },

@@ -91,10 +91,11 @@ function keyVerdict(
     return retired("the encryption configuration is not the one with which the live values were written");
   }
   const later = usage.find(({ form, newest }) => form.encryption !== encryption && newest > modRevision);
-  if (same.length > 0) return servers.hasRestarted === false && later === undefined ? undefined : doubt;
-  if (later !== undefined) return retired(`later values have ${later.form.encryption}, and no live one has this`);
+  if (later !== undefined && same.length === 0)
+    return retired(`later values have ${later.form.encryption}, and no live one has this`);
   if (servers.hasRestarted === true && !isPlain)
-    return retired("no live value has it, and an API server has restarted since");
+    return retired("no live value from before the deletion has it, and an API server has restarted since");
+  if (same.length > 0 && servers.hasRestarted === false && later === undefined) return undefined;
   // An API server can also reload its keys without a restart.
   return !isPlain || servers.hasRestarted === true ? doubt : undefined;
 }
