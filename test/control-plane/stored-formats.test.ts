@@ -69,7 +69,11 @@ test("with encrypted Secrets, owners keep their UIDs, and restarting the control
   const plan = await undelete("--dry-run");
   expect(plan.requiredStep).toContain("Restart");
   expect(plan.keys.filter(({ newUid }) => newUid !== undefined)).toEqual([]);
-  expect(plan.warnings).toMatchObject([{ code: "encrypted", keys: { length: 2 } }]);
+  // They were the only Secrets, so no live one confirms the key.
+  expect(plan.warnings).toMatchObject([
+    { code: "key-unconfirmed", keys: { length: 2 } },
+    { code: "encrypted", keys: { length: 2 } },
+  ]);
   await plane.stopControllers();
   await plane.startControllers();
   await undelete("--yes");
