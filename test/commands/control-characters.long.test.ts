@@ -74,6 +74,7 @@ const table: Readonly<Record<string, readonly Row[]>> = {
     { args: () => [path("snapshot.db")], nameless: ["json"] },
     { args: () => [path("repository")], nameless: both },
   ],
+  changes: [{ args: () => ["odd", "--diff"] }],
   completion: [{ args: () => [`--${odd}`], codes: [128] }],
   console: [
     { args: () => [], until: /token=/, nameless: both },
@@ -102,6 +103,7 @@ const table: Readonly<Record<string, readonly Row[]>> = {
   ],
   "recover send": [{ args: () => [path("stopped"), "host:/data", "--ssh=false"], codes: [1] }],
   restore: [{ args: () => [`--from=${path("repository")}`, `--data-dir=${newPath()}`] }],
+  revert: [{ args: () => ["odd", "--since=1", "--diff", "--dry-run"] }],
   space: [{ args: () => ["--cluster"] }, { args: () => [`--snapshot=${path("snapshot.db")}`] }],
   top: [{ args: () => ["--once"] }],
   undelete: [{ args: () => ["odd", "--dry-run"] }],
