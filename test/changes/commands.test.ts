@@ -334,6 +334,11 @@ describe("revert", () => {
     expect(stdout).toMatch(/^kubectl replace .*attached/m);
     expect(stdout).toContain(`To repeat or continue this revert, use ${start.replace("=", " ")} --until `);
     expect((await member.quorate(...window, "--namespace=shpo")).stdout).toMatch(/^No selected key changed/);
+    await store("ConfigMap", "attached", { data: { a: "1" }, metadata: { ownerReferences } });
+    expect(await member.quorate(...window)).toMatchObject({
+      exit: 0,
+      stdout: expect.stringMatching(/^Nothing to revert/),
+    });
   });
 
   test("prints a command that reverts the revert, whatever the keys contain", async () => {

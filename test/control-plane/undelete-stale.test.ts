@@ -40,14 +40,23 @@ const draw = (): Round => ({
   recreatesKey: random.below(2) === 0,
 });
 const rounds: Round[] = [
-  { ...draw(), deletion: "namespace", rotation: "retire", upgrade: "drop version", passesConfig: false },
+  {
+    ...draw(),
+    deletion: "namespace",
+    rotation: "retire",
+    upgrade: "drop version",
+    passesConfig: false,
+    hasWitness: false,
+  },
   { ...draw(), deletion: "widgets", rotation: "none", upgrade: "none", passesConfig: true },
   ...Array.from({ length: process.env["QUORATE_SAMPLE"] === "1" ? 0 : 6 }, draw),
 ];
 
 const folder = temporaryFolder();
 const configFile = join(folder, "encryption.json");
-const apiServerFlags = [`--encryption-provider-config=${configFile}`];
+// The default reconciler, whose key shows a restart. It rejects a loopback address; this one is only published.
+const reconciler = ["--endpoint-reconciler-type=lease", "--advertise-address=192.0.2.1"];
+const apiServerFlags = [`--encryption-provider-config=${configFile}`, ...reconciler];
 const definitions = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 let providers: object[] = [];
 let plane: ControlPlane;

@@ -59,10 +59,9 @@ function decryptorWith(names: readonly string[]): Decryptor {
   return new Decryptor(JSON.stringify({ kind: "EncryptionConfiguration", resources }));
 }
 
-const process = (holderIdentity: string): Values => ({
-  "leases/kube-system/apiserver-a": object("coordination.k8s.io/v1", "Lease", { spec: { holderIdentity } }),
-});
-const restart = process("second");
+/** The key of an API server that has started. test/control-plane/undelete-stale.test.ts restarts a real one. */
+const process = (address: string): Values => ({ [`masterleases/${address}`]: object("v1", "Endpoints") });
+const restart = process("10.0.0.2");
 const apiService = (name: string, service?: object): Values => ({
   [`apiregistration.k8s.io/apiservices/${name}`]: object("apiregistration.k8s.io/v1beta1", "APIService", {
     spec: { service },
@@ -219,7 +218,7 @@ async function judge({ before = {}, deleted, after = {}, keys }: Case): Promise<
   await store({
     ...apiService("v1."),
     ...apiService("v1.resource.k8s.io"),
-    ...process("first"),
+    ...process("10.0.0.1"),
     ...before,
     ...deleted,
   });

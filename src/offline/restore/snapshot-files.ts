@@ -95,7 +95,8 @@ async function inspect(
   options: SearchOptions,
 ): Promise<Inspected> {
   const given = { name: `${repository.store.url}/${key}` };
-  const format = await sniff(repository, key);
+  // A FIFO has no size either, and opening it would wait for a writer.
+  const format = size === 0 ? undefined : await sniff(repository, key);
   if (format === undefined || format === "tar")
     throw new UnpackError(given, size === 0 ? "is empty" : "is no etcd snapshot", { isOtherData: true });
   const base = {

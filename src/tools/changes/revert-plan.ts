@@ -87,6 +87,8 @@ interface Item {
   readonly last: KeyValue | undefined;
   /** A write in the change is not known to be the selected manager's. */
   readonly isShared: boolean;
+  /** It has an owner that cannot be relied on to restore it. */
+  readonly isOwned?: boolean;
   /** Dependents that were deleted with it. */
   readonly dependents: readonly Item[];
 }
@@ -183,7 +185,7 @@ function readItems(changes: ChangeSet, options: PlanOptions): { items: Item[]; l
       // The garbage collector deletes a created dependent with its created owner.
       else if (isControlled ? !isNamed || top !== undefined : change.type === "created" && top?.type === "created")
         left.push(change.key);
-      else skipped.push({ change, reason: "owned" });
+      else items.push(kept({ ...item, isOwned: true }));
     }
   }
   return { items, left, skipped };
@@ -221,6 +223,7 @@ function decide(
   const [target, last, live] = [earlier, item.last, stored].map((kv) => kv && new Version(kv, options.scope));
   const skip = (reason: SkipReason, detail?: string): Skipped => ({ change, reason, ...(detail && { detail }) });
   if (hasSameContent(target, live) || (target === undefined && isTerminating(live))) return "reverted";
+  if (item.isOwned === true) return skip("owned");
   if (isTerminating(live) || isTerminating(target)) return skip("terminating");
   const isDeletionDone = live === undefined && (last === undefined || isTerminating(last));
   const isLater = isDeletionDone ? recreatedAt !== undefined : !isUnchanged(last, live);

@@ -67,7 +67,7 @@ export async function prepareRevert(
     ...plan.companions,
   ];
   if (deleted.length === 0) return { ...plan, undelete: undefined, revision: cluster.newest };
-  const selection = await selectVersions(scope, past, window.since, deleted);
+  const selection = selectVersions(scope, past, window.since, deleted);
   const undelete = await propose(client, selection, options);
   const restored = new Set(undelete.plan.restored.map(({ key }) => key));
   const steps = plan.steps.filter(({ action, change }) => action !== "undelete" || restored.has(change.key));

@@ -36,22 +36,10 @@ export interface ApiServers {
 export interface DeletedObjects {
   readonly candidates: readonly Candidate[];
   readonly revision: bigint;
-  /** The result of {@link readProcesses} at that revision. */
-  readonly processes: ReadonlySet<string>;
-}
-
-/** Identifies the API servers' processes: each writes a new holder into its Lease when it starts. */
-export async function readProcesses(history: History, revision: bigint, reading: Reading): Promise<Set<string>> {
-  const holders = new Set<string>();
-  for await (const kv of readBelow(history, `${reading.etcdPrefix}/leases/kube-system/apiserver-`, revision)) {
-    const decoded = decodeStored(kv, reading.decryptor);
-    if ("object" in decoded) holders.add(stringAt(decoded.object, "spec", "holderIdentity"));
-  }
-  return holders;
 }
 
 export async function readApiServers(cluster: History, reading: Reading, deleted: DeletedObjects): Promise<ApiServers> {
-  const { revision, processes: earlier } = deleted;
+  const { revision } = deleted;
   const wanted = wantedForms(deleted.candidates);
   const usage = new Map<string, Usage[]>();
   if (wanted.size === 0) return { served: undefined, aggregated: new Set(), usage, hasRestarted: undefined, revision };
@@ -61,9 +49,16 @@ export async function readApiServers(cluster: History, reading: Reading, deleted
     if (served !== undefined || !forms.has("other"))
       usage.set(resource, await readUsage(cluster, reading, resource, { forms, revision }));
   }
-  const current = [...(await readProcesses(cluster, cluster.newest, reading))];
-  const hasRestarted = earlier.size > 0 && current.length > 0 ? current.some((each) => !earlier.has(each)) : undefined;
-  return { served, aggregated, usage, hasRestarted, revision };
+  return { served, aggregated, usage, hasRestarted: await readRestart(cluster, reading, revision), revision };
+}
+
+/**
+ * An API server deletes and creates its key below `masterleases/` when it starts, unless its endpoint reconciler is off. Its Lease
+ * object shows nothing: that keeps its holder.
+ */
+async function readRestart(cluster: History, { etcdPrefix }: Reading, revision: bigint): Promise<boolean | undefined> {
+  const leases = await Array.fromAsync(readBelow(cluster, `${etcdPrefix}/masterleases/`));
+  return leases.length === 0 ? undefined : leases.some(({ createRevision }) => createRevision > revision);
 }
 
 /** `all`: every form in use is wanted. `other`: a value that is no object. */
@@ -86,7 +81,7 @@ function wantedForms(candidates: readonly Candidate[]): Map<string, Set<WantedFo
 async function readServed(cluster: History, reading: Reading): Promise<Pick<ApiServers, "served" | "aggregated">> {
   const prefix = `${reading.etcdPrefix}/apiregistration.k8s.io/apiservices/`;
   const [served, aggregated] = [new Set<string>(), new Set<string>()];
-  for await (const kv of readBelow(cluster, prefix, cluster.newest)) {
+  for await (const kv of readBelow(cluster, prefix)) {
     const [version, ...group] = keyText(kv.key).slice(prefix.length).split(".");
     const apiVersion = group.join(".") === "" ? version : `${group.join(".")}/${version}`;
     const decoded = decodeStored(kv, reading.decryptor);
@@ -106,7 +101,7 @@ async function readUsage(
   const usage = new Map<StoredForm, Usage>();
   const unconfirmed = new Set(forms);
   const prefix = resource.startsWith("/") ? `${resource}/` : `${etcdPrefix}/${resource}/`;
-  for await (const kv of readBelow(cluster, prefix, cluster.newest)) {
+  for await (const kv of readBelow(cluster, prefix)) {
     const { modRevision: written } = kv;
     const form = storedFormOf(decodeStored(kv, decryptor));
     const { oldest = written, newest = written } = usage.get(form) ?? {};
@@ -119,9 +114,9 @@ async function readUsage(
 }
 
 /** Yields nothing if the user may not read the keys. */
-async function* readBelow(history: History, prefix: string, revision: bigint): AsyncIterable<KeyValue> {
+async function* readBelow(cluster: History, prefix: string): AsyncIterable<KeyValue> {
   try {
-    yield* history.read(prefixRange(keyBytes(prefix)), revision);
+    yield* cluster.read(prefixRange(keyBytes(prefix)), cluster.newest);
   } catch (error) {
     if (!isClientError(error, reasons.permissionDenied.message)) throw error;
   }

@@ -3,7 +3,6 @@ import { assert } from "../../base/assert.ts";
 import type { KeyValue } from "../../wire/gen/mvccpb/kv.ts";
 import type { Past } from "../history/past.ts";
 import { keyText, type Scope } from "../history/scope.ts";
-import { readProcesses } from "./api-servers.ts";
 import { type Candidate, candidateOf, readCandidates } from "./candidates.ts";
 import { type Choice, chooseRevision, givenRevision, historyAt, type Sources } from "./choose-revision.ts";
 import { findDependents } from "./dependents.ts";
@@ -21,8 +20,6 @@ export interface Selection {
   /** Absent objects that may be dependents, but are encrypted. */
   readonly unknownDependents: readonly string[];
   readonly hasAllDependents: boolean;
-  /** The API servers before the deletion. */
-  readonly processes: ReadonlySet<string>;
   /** When each of the latest deletions began, by revision, if the backup has recorded it. */
   readonly times: ReadonlyMap<bigint, number>;
   /** Identifies the state of the cluster. */
@@ -48,7 +45,6 @@ export async function selectKeys(scope: Scope, past: Past, moment: Moment): Prom
   const hasObjects = selected.some(({ facts }) => facts !== undefined);
   // Reading the candidates may have replaced the history that the choice names.
   const history = deletion !== undefined && hasObjects ? await historyAt(revision, sources) : choice.history;
-  const processes = hasObjects ? await readProcesses(history, revision, scope) : new Set<string>();
   const { found, unknown } = await findDependents(scope, { ...choice, history }, sources, selected);
   const dependents = found.map(({ kv, exists }) => candidateOf(kv, exists, scope));
   const omitted = scope.isExact ? dependents.flatMap(({ key, value }) => (value === undefined ? [] : key)) : [];
@@ -67,7 +63,6 @@ export async function selectKeys(scope: Scope, past: Past, moment: Moment): Prom
     omitted,
     unknownDependents: unknown,
     hasAllDependents: omitted.length + unknown.length === 0,
-    processes,
     times,
     salt: saltOf(sources),
   };
@@ -79,17 +74,10 @@ export async function selectKeys(scope: Scope, past: Past, moment: Moment): Prom
  * @param past - has a cluster.
  * @param revision - precedes their deletion.
  */
-export async function selectVersions(
-  scope: Scope,
-  past: Past,
-  revision: bigint,
-  versions: readonly KeyValue[],
-): Promise<Selection> {
+export function selectVersions(scope: Scope, past: Past, revision: bigint, versions: readonly KeyValue[]): Selection {
   const sources = sourcesOf(past);
-  const candidates = inKeyOrder(versions.map((kv) => candidateOf(kv, false, scope)));
-  // Only these need the comparison of the API servers, for which a database may have to be rebuilt.
-  const mayBeStale = candidates.some(
-    ({ facts }) => facts !== undefined && (facts.isEncrypted || /alpha|beta/.test(facts.form.apiVersion)),
+  const candidates = inKeyOrder(
+    versions.map((kv) => ({ ...candidateOf(kv, false, scope), isNamed: scope.keys?.has(keyText(kv.key)) === true })),
   );
   const none = new Set<string>();
   return {
@@ -115,7 +103,6 @@ export async function selectVersions(
     omitted: [],
     unknownDependents: [],
     hasAllDependents: scope.namespace !== undefined,
-    processes: mayBeStale ? await readProcesses(await past.at(revision), revision, scope) : none,
     times: new Map(),
     salt: saltOf(sources),
   };

@@ -84,9 +84,9 @@ function writeOptions({ salt, omitted, unknownDependents }: Selection, options: 
 }
 
 async function readLive(client: Client, selection: Selection, { timeoutMs }: UndeleteOptions): Promise<LiveState> {
-  const { scope, candidates, choice, processes } = selection;
+  const { scope, candidates, choice } = selection;
   const cluster = await ClusterHistory.open(client, scope.range.key, timeoutMs);
-  return readLiveState({ candidates, revision: choice.revision, processes }, scope, { client, cluster, timeoutMs });
+  return readLiveState({ candidates, revision: choice.revision }, scope, { client, cluster, timeoutMs });
 }
 
 function checkNamespace({ scope: { namespace }, choice, candidates }: Selection, live: LiveState): void {
