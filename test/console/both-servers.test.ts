@@ -190,6 +190,7 @@ describe.each(sampleOf(["quorate", "etcd"]))("%s", (product) => {
     await page.getByLabel("Prefix").fill("");
     await page.getByLabel("Prefix").press("Enter");
     await links.filter({ hasText: "-dash" }).click();
+    await shows(region(page, "Details"), "--key=-dash");
     await runCommand(page);
     expect(await get(client, "-dash")).toBe("unusual");
     await links.filter({ hasText: "secrets" }).click();
