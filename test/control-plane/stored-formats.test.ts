@@ -69,8 +69,9 @@ test("with encrypted Secrets, owners keep their UIDs, and restarting the control
   const plan = await undelete("--dry-run");
   expect(plan.requiredStep).toContain("Restart");
   expect(plan.keys.filter(({ newUid }) => newUid !== undefined)).toEqual([]);
-  // They were the only Secrets, so no live one confirms the key.
+  // No live Widget confirms the encoding, and no live Secret the key.
   expect(plan.warnings).toMatchObject([
+    { code: "encoding-unconfirmed", keys: { length: 1 } },
     { code: "key-unconfirmed", keys: { length: 2 } },
     { code: "encrypted", keys: { length: 2 } },
   ]);
