@@ -21,7 +21,9 @@ interface Outcome {
 export function attempt([program, ...args]: Command, options: SpawnSyncOptions = {}): Outcome {
   const limits = { timeout: timeoutMs, maxBuffer: outputBytesMax };
   const { status, stdout, stderr, error } = spawnSync(program, args, { ...limits, ...options, encoding: "utf8" });
-  if (error !== undefined) throw new Error(`cannot run ${program}: ${error.message}`);
+  // A program that fails before it has read its input also breaks the pipe. Its own message says more.
+  const hasFailedEarly = (error as NodeJS.ErrnoException | undefined)?.code === "EPIPE" && (status ?? 0) > 0;
+  if (error !== undefined && !hasFailedEarly) throw new Error(`cannot run ${program}: ${error.message}`);
   return { succeeded: status === 0, stdout, stderr };
 }
 
