@@ -20,6 +20,9 @@ const units: readonly (readonly [RegExp, string])[] = [
   [/(?<=\d) *days?\b/g, "d"],
 ];
 
+/** How far in the future a given time may be. It tolerates clocks that differ between machines. */
+export const futureMsMax = 60_000;
+
 /**
  * Reads RFC 3339, `2026-12-25 14:05` (local time unless a zone follows), `14:05` (today), `20m ago`, `2 days ago` and `now`.
  *

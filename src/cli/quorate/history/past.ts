@@ -1,7 +1,7 @@
 /** Opens the history that a command reads: the cluster's, that of `--from`, or both. */
 import { tmpdir } from "node:os";
 import { messageOf } from "../../../base/errors.ts";
-import { parseUserTime } from "../../../base/user-time.ts";
+import { futureMsMax, parseUserTime } from "../../../base/user-time.ts";
 import { allowReplayMemory } from "../../../platform/node/heap.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
 import { mute } from "../../../platform/quiet-logger.ts";
@@ -30,9 +30,6 @@ export interface PastOptions {
   /** Receives progress and warnings. Default: standard error. */
   readonly report?: (message: string) => void;
 }
-
-/** Tolerates clocks that differ between machines. */
-const futureMsMax = 60_000;
 
 /** The command declares {@link archiveFlags}. */
 export async function withPast<Result>(

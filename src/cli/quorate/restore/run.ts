@@ -2,7 +2,7 @@
 import { refusalOf } from "../../../backup/judgement/refusal.ts";
 import { formatTime } from "../../../backup/repository/repository.ts";
 import { messageOf } from "../../../base/errors.ts";
-import { parseUserTime, type UserTime } from "../../../base/user-time.ts";
+import { futureMsMax, parseUserTime, type UserTime } from "../../../base/user-time.ts";
 import { checkUrls, parseUrlsMap } from "../../../membership/peer-urls.ts";
 import { allowReplayMemory } from "../../../platform/node/heap.ts";
 import { createNodePlatform } from "../../../platform/node/index.ts";
@@ -23,9 +23,6 @@ import { requireOutside } from "../backup/scratch.ts";
 import { withBackups } from "./backups.ts";
 import { bumpOf, chooseBump } from "./bump.ts";
 import { planText, progressPrinter, reportJson, resultText } from "./report.ts";
-
-/** Tolerates clocks that differ between machines. */
-const futureMsMax = 60_000;
 
 export async function runRestore(invocation: Invocation): Promise<void> {
   const { args, terminal } = invocation;
