@@ -328,8 +328,11 @@ test.each([-1, 1].flatMap((offset) => ["m1", "m2"].map((corrupt) => ({ offset, c
 test("`backup save` removes older backups only if a hash comparison has completed", async () => {
   await start();
   expect(await backUp()).toMatchObject({ wasCompared: true });
-  compactAfterEachSnapshot(1);
+  const compacting = compactAfterEachSnapshot(1);
   expect(await backUp(() => writeAndCompact(1))).toMatchObject({ wasCompared: false, removed: [] });
+  // The member's later data confirms only the previous backup, as the hash of a compaction does.
+  for (let count = 0; count < 3; count++) expect((await backUp()).removed).toHaveLength(1);
+  compacting.mockRestore();
   expect((await backUp()).removed).toHaveLength(2);
 });
 
@@ -358,13 +361,30 @@ test("`backup save` keeps older backups if a compaction removes the value that a
   expect(removed).toEqual([]);
 });
 
+test("`backup save` does not call a backup good if a compaction removes its corrupt value before a peer has hashed it", async () => {
+  await start();
+  await backUp();
+  await write("price", "PRICE-2000");
+  flip("m1", "PRICE-2000");
+  let asked = 0;
+  const { facts, judgement, removed } = await backUp(async () => {
+    if (++asked > 1) return;
+    await put(member("m1"), "price", "new");
+    await writeAndCompact(1);
+  });
+  expect([judgement.verdict, facts.witnessed, removed]).toEqual(["unchecked", undefined, []]);
+});
+
 test.each([false, true])(
   "`backup save` keeps older backups if the only peer differs; compactions: %s",
   async (compacts) => {
     await start();
     await backUp();
     fleet.kill("m3");
-    if (compacts) compactAfterEachSnapshot(1);
+    if (compacts) {
+      compactAfterEachSnapshot(1);
+      expect((await backUp()).removed).toEqual([]);
+    }
     expect((await backUp()).removed).toHaveLength(1);
     flip("m1");
     expect(await backUp()).toMatchObject({ isDisputed: true, removed: [] });

@@ -158,7 +158,9 @@ function verificationLines({
   const lines = [
     `${isVerified ? "Verified" : "Restorable"}: a restored copy has HashKV ${facts.hash} at revision ${facts.revision}, ${wasCompared ? "matching the member" : otherwise}`,
   ];
-  if (comparedRevision !== undefined) lines.push(`Compared with its peers up to revision ${comparedRevision}`);
+  if (comparedRevision !== undefined && comparedRevision > facts.revision)
+    lines.push(`Only the member's later data, at revision ${comparedRevision}, was compared with its peers`);
+  else if (comparedRevision !== undefined) lines.push(`Compared with its peers up to revision ${comparedRevision}`);
   else if (omitsPeers) lines.push("Not compared with its peers: no hash of a compaction is available");
   if (omitsSource || omitsPeers)
     lines.push(

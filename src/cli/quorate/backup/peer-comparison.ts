@@ -111,15 +111,16 @@ export class BackupComparison {
       }
       this.#log.warn("the members' data differs", { revision: found.revision, advice });
     }
-    if (isInterrupted && results.length === 0)
+    if (isInterrupted && !hasPeer(scanned))
       this.#log.warn("a compaction prevented the comparison of the backup with the peers", { revision: copy.revision });
     const current = [scanned, ...later].find((found) => hasPeer(found) && !found.isCached);
     this.coverage.comparedRevision = (current ?? results.at(-1))?.revision;
+    const isWitnessed = hasPeer(scanned);
     return {
       isDisputed,
       isInconclusive: isInterrupted ? !later.some(hasPeer) : count > 0 && results.length === 0,
-      isCompared: count === 0 || current !== undefined,
-      isWitnessed: current !== undefined,
+      isCompared: count === 0 || isWitnessed,
+      isWitnessed,
       comparedRevision: this.coverage.comparedRevision,
     };
   }
