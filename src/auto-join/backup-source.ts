@@ -31,8 +31,8 @@ interface Selection {
 export interface BackupSourceOptions {
   /** Each opens a repository, which the caller closes. The continuous one comes first. */
   readonly repositories: readonly (() => Promise<ObjectStore>)[];
-  /** A repository's directory that does not exist. */
-  readonly missingDirectory: () => Promise<string | undefined>;
+  /** The path of a repository that is a directory. */
+  readonly directory: string | undefined;
   /** Opens `--quorate-auto-join-restore-url`, which is then the only repository that is restored. */
   readonly source: (() => Promise<ObjectStore>) | undefined;
   /** `--quorate-auto-join-timeline`. */
@@ -78,13 +78,14 @@ export class BackupSource {
   }
 
   /** Call if a restore was requested and no repository holds data. @throws {JoinBlockedError} if one should. */
-  async noteNothingToRestore(): Promise<void> {
-    const { timeline, missingDirectory } = this.#options;
-    const missing = await missingDirectory();
-    if (missing !== undefined) {
+  noteNothingToRestore(): void {
+    const { timeline, directory } = this.#options;
+    // A mount point without its volume looks like an empty repository.
+    if (directory !== undefined) {
       throw new JoinBlockedError(
-        `all members are empty, and the backup directory ${missing} does not exist`,
-        "mount its volume, which may hold the only copy of the data; for a new cluster, create the directory",
+        `all members are empty, and the backup directory ${directory} holds no backup`,
+        "mount its volume, which may hold the only copy of the data; for an empty cluster, restart the members without " +
+          "--quorate-auto-join-restore, or without restore.enabled in the Helm chart",
       );
     }
     if (timeline === undefined) return this.#warn("no repository holds a backup, so nothing is restored");

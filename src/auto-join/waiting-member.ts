@@ -297,7 +297,7 @@ export class WaitingMember {
       );
     });
     if (urls.length === 0) {
-      if (mayRestore) await backups.noteNothingToRestore();
+      if (mayRestore) backups.noteNothingToRestore();
       if (config.initialClusterState === "new") return { description: "no backup" };
       throw new JoinBlockedError(
         "all members are empty and there is no backup, but --initial-cluster-state is existing",

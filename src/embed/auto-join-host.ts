@@ -28,7 +28,7 @@ export function createAutoJoin({ settings, backupHost, ...options }: AutoJoinHos
     connect: connector(values, platform, platform.log.withCaller("embed/auto-join-host.ts")),
     backups: {
       repositories: locationsOf(settings).map((location) => () => open(platform, location, backupHost)),
-      missingDirectory: () => missingDirectory(platform, backupHost === undefined ? locationsOf(settings) : []),
+      directory: locationsOf(settings).find((location) => location.kind === "directory")?.path,
       source: restoreSource && (() => open(platform, restoreSource, backupHost)),
       timeline: values["quorate-auto-join-timeline"] || undefined,
       identities: () => loadIdentities(values["quorate-auto-join-identity-file"]),
@@ -39,15 +39,6 @@ export function createAutoJoin({ settings, backupHost, ...options }: AutoJoinHos
 function locationsOf({ continuousBackup, backup }: Settings): RepositoryLocation[] {
   const scheduled = backup && (backup.bucket ?? ({ kind: "directory", path: backup.directory } as const));
   return [continuousBackup?.location, scheduled].filter((location) => location !== undefined);
-}
-
-async function missingDirectory(
-  { disk }: Platform,
-  locations: readonly RepositoryLocation[],
-): Promise<string | undefined> {
-  for (const location of locations)
-    if (location.kind === "directory" && (await disk.statAsync(location.path)) === undefined) return location.path;
-  return undefined;
 }
 
 async function open(platform: Platform, location: RepositoryLocation, host?: BackupHost): Promise<ObjectStore> {

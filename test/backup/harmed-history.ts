@@ -214,7 +214,7 @@ export class HarmedHistory {
     const { target, store } = this.#scenario;
     const options = {
       repositories: [() => openStore(platform, target.location)],
-      missingDirectory: () => Promise.resolve(undefined),
+      directory: undefined,
       source: undefined,
       timeline: undefined,
       identities: () => Promise.resolve(this.#identities),

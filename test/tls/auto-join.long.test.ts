@@ -1,5 +1,5 @@
 /** docs/operations/auto-join.md on three members with mutual TLS. The orders of faults are in sim/auto-join. */
-import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { generateX25519Identity, identityToRecipient } from "age-encryption";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
@@ -145,13 +145,19 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("--quorate-auto-join"
     expect(await get(cluster.connect(1), "key")).toBe("new");
   });
 
-  test("members that are to restore wait for a backup directory that does not exist", async () => {
-    const repository = join(cluster.folder, "unmounted");
+  test.each(["missing", "empty"])("members that are to restore wait while the directory is %s", async (state) => {
+    const [repository, volume] = ["backups", "volume"].map((name) => join(cluster.folder, name));
+    await cluster.start(all, { flags: [`--quorate-backup-url=${volume}`] });
+    await backedUp(volume, await put(cluster.connect(0), "key", "value"));
+    await cluster.wipe(...all);
+
+    if (state === "empty") mkdirSync(repository);
     const flags = [`--quorate-backup-url=${repository}`, "--quorate-auto-join-restore"];
     const members = all.map((index) => cluster.launch(index, { flags }));
-    for (const member of members) expect(await member.waitForLine(`${repository} does not exist`)).toBe(true);
-    mkdirSync(repository);
+    for (const member of members) expect(await member.waitForLine(`${repository} holds no backup`)).toBe(true);
+    renameSync(volume, repository);
     for (const member of members) await member.ready();
+    expect(await get(cluster.connect(1), "key")).toBe("value");
   });
 
   test("after the loss of all volumes, the members restore an encrypted backup only when told to", async () => {

@@ -274,7 +274,7 @@ export const flags = {
     "Clustering",
     bool,
     false,
-    "If all members are empty and the backup repository holds data, restore its latest state instead of waiting.",
+    "If all members are empty and the backup repository holds data, restore its latest state instead of waiting. With a backup directory that holds none, they wait.",
   ),
   "quorate-auto-join-restore-url": flag(
     "Clustering",
