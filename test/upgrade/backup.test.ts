@@ -21,7 +21,6 @@ test("each release continues, restores and verifies the other's timelines", asyn
   disk.skipSyncs(folder);
   const args = [
     "--quorate-auto-join",
-    "--quorate-auto-join-restore",
     `--quorate-backup-url=${repository}`,
     // After a member's first upload, only its shutdown causes another one.
     "--quorate-backup-interval=1h",
@@ -38,7 +37,8 @@ test("each release continues, restores and verifies the other's timelines", asyn
     const server = await ServerProcess.start({
       command: join(bin, "etcd"),
       dataDir,
-      args,
+      // With this flag, the first start would wait for a backup.
+      args: count === 0 ? args : [...args, "--quorate-auto-join-restore"],
       env: disk.env,
       ports: { client, peer },
     });
