@@ -89,6 +89,7 @@ const pureModules = ["buffer", "events", "stream", "stream/promises", "string_de
 const pureExports: Record<string, string[]> = {
   crypto: [
     "constants",
+    "createCipheriv",
     "createDecipheriv",
     "createHash",
     "createHmac",

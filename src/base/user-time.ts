@@ -39,6 +39,11 @@ export function parseUserTime(text: string, nowMs: number): UserTime {
   );
 }
 
+/** Whether a valid time moves with the clock, as `20m ago` and `now` do. */
+export function isRelativeTime(text: string): boolean {
+  return /(ago|now)$/i.test(text.trim());
+}
+
 /** Gives a time of day the current date of its zone. */
 function withDate(text: string, nowMs: number): string {
   if (!/^\d\d?:/.test(text)) return text;

@@ -186,6 +186,7 @@ describe("changes", () => {
     [["changes", "--snapshot=a"], "give --snapshot twice"],
     [["changes", "--snapshot=a", "--snapshot=b", "--since=1"], "excludes --since"],
     [["revert", "/a"], "revert needs --since"],
+    [["revert", "--from=backup", "--since=now"], "a relative --since needs --dry-run"],
   ])("rejects %j", async (args, text) => {
     expect(await member.quorate(...args)).toMatchObject({ exit: 128, stderr: expect.stringContaining(text) });
   });
@@ -380,6 +381,15 @@ describe("revert", () => {
     });
     expect(actions(await member.json<RevertJson>(0, ...window))).toEqual({ changed: "put" });
     expect(await valuesOf("/k/changed", "/k/deleted")).toEqual(["good", "good"]);
+  });
+
+  test("takes a relative start only for a plan, and names the time to give instead", async () => {
+    const window = ["revert", `--from=${member.repository}`, "--since=2h ago"];
+    const { exit, stderr } = await member.quorate(...window, "--yes");
+    expect(exit).toBe(128);
+    const ageMs = Date.now() - Date.parse(/give --since (\S+Z)/.exec(stderr)![1]);
+    expect(Math.round(ageMs / 600_000)).toBe(12);
+    expect((await member.quorate(...window, "--dry-run")).stderr).not.toContain("relative");
   });
 
   test("changes nothing if it cannot write the manifests", async () => {

@@ -24,6 +24,7 @@ interface Round {
   readonly provider: string;
   /** Another namespace has a Secret, which shows the key in use. */
   readonly hasWitness: boolean;
+  /** A copy of the API server's file, with the retired keys at its end. */
   readonly passesConfig: boolean;
   readonly recreatesKey: boolean;
 }
@@ -49,6 +50,17 @@ const rounds: Round[] = [
     hasWitness: false,
   },
   { ...draw(), deletion: "widgets", rotation: "none", upgrade: "none", passesConfig: true },
+  ...(process.env["QUORATE_SAMPLE"] === "1" ? ["aesgcm"] : ["aescbc", "aesgcm", "secretbox"]).map(
+    (provider): Round => ({
+      deletion: "keys",
+      rotation: "retire",
+      upgrade: "none",
+      provider,
+      hasWitness: true,
+      passesConfig: true,
+      recreatesKey: false,
+    }),
+  ),
   ...Array.from({ length: process.env["QUORATE_SAMPLE"] === "1" ? 0 : 6 }, draw),
 ];
 
@@ -67,9 +79,13 @@ const newProvider = (type: string, name: string): object => ({
 
 function configure(list: object[]): void {
   providers = list;
-  const resources = [{ resources: ["secrets"], providers }];
+  writeConfig(configFile, list);
+}
+
+function writeConfig(file: string, list: object[]): void {
+  const resources = [{ resources: ["secrets"], providers: list }];
   writeFileSync(
-    configFile,
+    file,
     JSON.stringify({ apiVersion: "apiserver.config.k8s.io/v1", kind: "EncryptionConfiguration", resources }),
   );
 }
@@ -214,11 +230,14 @@ test.each(rounds.map((round, index) => [index, JSON.stringify(round), round] as 
     const deleted = before.filter((key) => !left.includes(key));
     expect(deleted.length).toBeGreaterThan(1);
 
+    const earlier = providers;
     await rotate(round, `key-${index}`);
+    const copy = join(folder, "copy.json");
+    writeConfig(copy, [...new Set([...providers, ...earlier])]);
     await upgrade(round, group);
     if (round.recreatesKey && round.deletion === "keys")
       await api.do("POST", `/api/v1/namespaces/${namespace}/configmaps`, { metadata: { name: "free" } });
-    const config = round.passesConfig ? [`--encryption-config=${configFile}`] : [];
+    const config = round.passesConfig ? [`--encryption-config=${copy}`] : [];
     const args = [
       "undelete",
       ...selection,
@@ -239,7 +258,7 @@ test.each(rounds.map((round, index) => [index, JSON.stringify(round), round] as 
     expect([...skipped.map(({ key }) => key), ...unknown]).toEqual(expect.arrayContaining(absent));
     expect(code, stderr).toBe(absent.length === 0 ? 0 : 3);
     // Nothing is skipped without a cause.
-    const readsSecrets = round.rotation !== "retire" && (round.passesConfig || round.rotation === "none");
+    const readsSecrets = round.rotation === "none" || (round.passesConfig && round.hasWitness);
     const readsWidgets = round.deletion === "keys" || ["none", "add version"].includes(round.upgrade);
     const mayBeAbsent = (key: string): boolean =>
       (key.includes("/secrets/") && (!readsSecrets || unknown.includes(key))) ||

@@ -11,13 +11,7 @@ import { prefixEnd } from "../../src/base/bytes.ts";
 import { messageOf } from "../../src/base/errors.ts";
 import { methods } from "../../src/client/methods.ts";
 import type { Client } from "../../src/client/tools/client.ts";
-import {
-  Scheduler,
-  type SeededRandom,
-  VirtualClock,
-  VirtualDisk,
-  VirtualDrive,
-} from "../../src/platform/virtual/index.ts";
+import { Scheduler, SeededRandom, VirtualClock, VirtualDisk, VirtualDrive } from "../../src/platform/virtual/index.ts";
 import type { SortSpace } from "../../src/offline/inspect/key-sorter.ts";
 import { unlinkedFiles } from "../../src/offline/inspect/temporary-files.ts";
 import { ClusterHistory } from "../../src/tools/history/cluster-history.ts";
@@ -78,7 +72,13 @@ export async function runUndelete(
       : name.startsWith("/")
         ? prefixScope(keyBytes(name), layout)
         : namespaceScope(name, layout);
-  const options = { keepUids: true, detachLeases: false, limits: defaultLimits, timeoutMs };
+  const options = {
+    keepUids: true,
+    detachLeases: false,
+    limits: defaultLimits,
+    timeoutMs,
+    random: new SeededRandom(1),
+  };
   try {
     const cluster = await ClusterHistory.open(client, scope.range.key, timeoutMs);
     const moment = revision === undefined ? { deletedAt } : { revision };

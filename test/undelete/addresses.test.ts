@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import type { Client } from "../../src/client/tools/client.ts";
+import { SeededRandom } from "../../src/platform/virtual/index.ts";
 import { ClusterHistory } from "../../src/tools/history/cluster-history.ts";
 import { defaultLimits } from "../../src/tools/undelete/batches.ts";
 import { keyBytes, prefixScope } from "../../src/tools/history/scope.ts";
@@ -12,7 +13,13 @@ import { protobufObject } from "../support/kubernetes-values.ts";
 import { pastOf } from "../support/undelete-model.ts";
 import { VirtualFleet } from "../support/virtual-fleet.ts";
 
-const options = { keepUids: false, detachLeases: false, limits: defaultLimits, timeoutMs: 30_000 };
+const options = {
+  keepUids: false,
+  detachLeases: false,
+  limits: defaultLimits,
+  timeoutMs: 30_000,
+  random: new SeededRandom(1),
+};
 let fleet: VirtualFleet;
 let client: Client;
 

@@ -3,13 +3,14 @@ import { createCipheriv } from "node:crypto";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import type { Client } from "../../src/client/tools/client.ts";
+import { SeededRandom } from "../../src/platform/virtual/index.ts";
 import { ClusterHistory } from "../../src/tools/history/cluster-history.ts";
 import { keyBytes, keysScope } from "../../src/tools/history/scope.ts";
 import { Decryptor } from "../../src/tools/kubernetes/encryption-config.ts";
 import { soleLayout } from "../../src/tools/kubernetes/layout.ts";
 import { defaultLimits } from "../../src/tools/undelete/batches.ts";
 import { selectKeys } from "../../src/tools/undelete/selection.ts";
-import { isComplete, propose } from "../../src/tools/undelete/undelete.ts";
+import { carryOut, isComplete, propose } from "../../src/tools/undelete/undelete.ts";
 import { pastOf } from "../support/undelete-model.ts";
 import { VirtualFleet } from "../support/virtual-fleet.ts";
 
@@ -20,13 +21,19 @@ interface Case {
   readonly before?: Values;
   readonly deleted: Values;
   readonly after?: Values;
-  /** The keys of `--encryption-config`, as `NAME` or `NAME=SECRET`. */
+  /** The keys of `--encryption-config`, as `NAME` or `NAME=SECRET`, or the providers `kms` and `identity`. */
   readonly keys?: readonly string[];
-  /** For each deleted key: the reason to skip it, the doubt, or `restored`. */
+  /** For each deleted key: the reason to skip it, the doubt, `restored`, or `reencrypted`. */
   readonly expected: readonly string[];
 }
 
-const options = { keepUids: false, detachLeases: false, limits: defaultLimits, timeoutMs: 30_000 };
+const options = {
+  keepUids: false,
+  detachLeases: false,
+  limits: defaultLimits,
+  timeoutMs: 30_000,
+  random: new SeededRandom(1),
+};
 let fleet: VirtualFleet;
 let client: Client;
 let clusters = 0;
@@ -54,8 +61,12 @@ function encrypted(key: string, value = plainSecret): string {
 }
 
 function decryptorWith(names: readonly string[]): Decryptor {
-  const keys = names.map((key) => ({ name: key.split("=")[0], secret: secretOf(key).toString("base64") }));
-  const resources = [{ resources: ["secrets", "widgets.example.com"], providers: [{ aescbc: { keys } }] }];
+  const providers = names.map((key) => {
+    if (key === "identity") return { identity: {} };
+    if (key === "kms") return { kms: { apiVersion: "v2", name: "vault" } };
+    return { aescbc: { keys: [{ name: key.split("=")[0], secret: secretOf(key).toString("base64") }] } };
+  });
+  const resources = [{ resources: ["secrets", "widgets.example.com"], providers }];
   return new Decryptor(JSON.stringify({ kind: "EncryptionConfiguration", resources }));
 }
 
@@ -95,10 +106,36 @@ const rotated = { [otherSecret]: encrypted("new") };
 const cases: Readonly<Record<string, Case>> = {
   "a key in use": { before: { [otherSecret]: encrypted("old") }, deleted: old, after: restart, expected: ["restored"] },
   "a retired key": { deleted: old, after: rotated, expected: ["key-retired"] },
-  "a key that is still configured": {
-    deleted: old,
+  "a key that only the file has": { deleted: old, after: rotated, keys: ["new", "old"], expected: ["reencrypted"] },
+  "such a key, without a later value": { deleted: old, keys: ["new", "old"], expected: ["key-retired"] },
+  "an earlier KMS in the file": {
+    deleted: { [secret]: "k8s:enc:kms:v2:vault:x" },
     after: rotated,
-    keys: ["new", "old"],
+    keys: ["new", "kms"],
+    expected: ["key-unconfirmed"],
+  },
+  "such a key, after a change to a KMS": {
+    deleted: old,
+    after: { [otherSecret]: "k8s:enc:kms:v2:vault:x" },
+    keys: ["kms", "old"],
+    expected: ["key-retired"],
+  },
+  "two secrets of one name": {
+    deleted: old,
+    after: { [otherSecret]: encrypted("old=other") },
+    keys: ["old", "old=other"],
+    expected: ["reencrypted"],
+  },
+  "a plain value, with the file that enabled encryption": {
+    deleted: { [secret]: plainSecret },
+    after: rotated,
+    keys: ["new"],
+    expected: ["reencrypted"],
+  },
+  "the only value since encryption was enabled": {
+    before: { [otherSecret]: plainSecret },
+    deleted: old,
+    keys: ["old", "identity"],
     expected: ["key-unconfirmed"],
   },
   "a key that is not configured": { deleted: old, keys: ["new"], expected: ["key-retired"] },
@@ -231,11 +268,19 @@ async function judge({ before = {}, deleted, after = {}, keys }: Case): Promise<
   };
   const past = pastOf(await ClusterHistory.open(client, scope.range.key, options.timeoutMs));
   const proposal = await propose(client, await selectKeys(scope, past, {}), options);
-  const { skipped, doubtful } = proposal.plan;
+  const { skipped, doubtful, reencrypted } = proposal.plan;
+  if (reencrypted.size > 0) {
+    await carryOut(client, proposal, options, { isStale: false });
+    const [{ key, value }] = (await client.call(methods.range, { key: keyBytes(keyOf(secret)) })).kvs;
+    // An API server that has only the key of the later value.
+    const running = decryptorWith(keys!.filter((name) => encrypted(name) === after[otherSecret]));
+    expect(Buffer.from(value).toString("latin1")).toMatch(/^k8s:enc:aescbc:/);
+    expect(running.decrypt(key, value)).toEqual({ value: Buffer.from(JSON.stringify(plainSecret)) });
+  }
   const verdictOf = (key: string): string =>
     skipped.find(({ candidate }) => candidate.key === key)?.reason ??
     doubtful.find(({ candidate }) => candidate.key === key)?.doubt ??
-    "restored";
+    (reencrypted.keys().some((candidate) => candidate.key === key) ? "reencrypted" : "restored");
   return [selected.map(verdictOf), isComplete(proposal, undefined) === (skipped.length === 0)];
 }
 

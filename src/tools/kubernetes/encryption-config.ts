@@ -1,5 +1,5 @@
 /**
- * The API server's `--encryption-provider-config`, and the decryption of the values that it encrypts at rest.
+ * The API server's `--encryption-provider-config`, and the ciphers of the values that it encrypts at rest.
  *
  *     "k8s:enc:" PROVIDER ":v1:" KEY-NAME ":" BODY
  *
@@ -12,9 +12,10 @@
  * @see k8s.io/apiserver: pkg/server/options/encryptionconfig and pkg/storage/value/encrypt
  */
 import { isUtf8 } from "node:buffer";
-import { createDecipheriv } from "node:crypto";
+import { createCipheriv, createDecipheriv } from "node:crypto";
 import { xsalsa20poly1305 } from "@noble/ciphers/salsa.js";
 import { parseDocument } from "yaml";
+import { assert } from "../../base/assert.ts";
 import { asBuffer } from "../../base/bytes.ts";
 import { isCbor } from "./cbor.ts";
 import { isCompressed } from "./compression.ts";
@@ -34,10 +35,19 @@ export interface Encryption {
 /** `isOpaque`: only a KMS can decrypt the value. */
 export type Decryption = { readonly value: Uint8Array } | { readonly problem: string; readonly isOpaque: boolean };
 
+/** A key and its value in etcd. */
+export interface StoredPair {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+}
+
 interface Cipher {
+  readonly nonceSize: number;
   readonly keySizes: readonly number[];
   /** @throws {Error} for a wrong key. */
   open(secret: Uint8Array, body: Uint8Array, etcdKey: Uint8Array): Uint8Array;
+  /** @returns the parts of the body after the nonce. */
+  seal(secret: Uint8Array, nonce: Uint8Array, plain: StoredPair): Uint8Array[];
 }
 
 interface Key extends Encryption {
@@ -98,6 +108,26 @@ export class Decryptor {
    * file's rules. An unencrypted value is returned unchanged. The result may be compressed. Never throws.
    */
   decrypt(etcdKey: Uint8Array, stored: Uint8Array): Decryption {
+    const result = this.#open({ key: etcdKey, value: stored });
+    return "problem" in result ? result : { value: result.value };
+  }
+
+  /**
+   * Returns a pair's value under the secret that decrypts `model`, or unencrypted if the model is. The names and the order of
+   * the file's keys do not matter. Both values must be plain or decryptable.
+   */
+  encryptLike(model: StoredPair, pair: StoredPair, randomBytes: (length: number) => Uint8Array): Uint8Array {
+    const [opened, plain] = [this.#open(model), this.#open(pair)];
+    assert(!("problem" in opened), "the model of an encryption is decryptable");
+    assert(!("problem" in plain), "a value is decrypted before it is encrypted again");
+    const { key } = opened;
+    if (key?.secret === undefined) return plain.value;
+    const cipher = ciphers.get(key.provider)!;
+    const nonce = randomBytes(cipher.nonceSize);
+    return Buffer.concat([prefixOf(key), nonce, ...cipher.seal(key.secret, nonce, { ...pair, value: plain.value })]);
+  }
+
+  #open({ key: etcdKey, value: stored }: StoredPair): Decryption & { readonly key?: Key } {
     const encryption = encryptionOf(stored);
     if (encryption === undefined) return { value: stored };
     const { provider, keyName } = encryption;
@@ -105,10 +135,10 @@ export class Decryptor {
     if (cipher === undefined) return { problem: `only the API server can decrypt ${provider} values`, isOpaque: true };
     let problem = `the encryption configuration has no ${provider} key named ${keyName}`;
     for (const key of this.#rules.flatMap(({ keys }) => keys)) {
-      const prefix = Buffer.from(`k8s:enc:${key.provider}:v1:${key.keyName}:`);
+      const prefix = prefixOf(key);
       if (key.secret === undefined || !prefix.equals(stored.subarray(0, prefix.length))) continue;
       try {
-        return { value: cipher.open(key.secret, stored.subarray(prefix.length), etcdKey) };
+        return { value: cipher.open(key.secret, stored.subarray(prefix.length), etcdKey), key };
       } catch {
         problem = `the ${provider} key named ${key.keyName} in the encryption configuration is wrong, or the value is corrupt`;
       }
@@ -123,10 +153,12 @@ export class Decryptor {
 
 const aesKeySizes = [16, 24, 32];
 const ciphers = new Map<string, Cipher>([
-  ["aescbc", { keySizes: aesKeySizes, open: openCbc }],
-  ["aesgcm", { keySizes: aesKeySizes, open: openGcm }],
-  ["secretbox", { keySizes: [32], open: openSecretbox }],
+  ["aescbc", { keySizes: aesKeySizes, nonceSize: 16, open: openCbc, seal: sealCbc }],
+  ["aesgcm", { keySizes: aesKeySizes, nonceSize: 12, open: openGcm, seal: sealGcm }],
+  ["secretbox", { keySizes: [32], nonceSize: 24, open: openSecretbox, seal: sealSecretbox }],
 ]);
+
+const prefixOf = ({ provider, keyName }: Key): Buffer => Buffer.from(`k8s:enc:${provider}:v1:${keyName}:`);
 
 function openCbc(secret: Uint8Array, body: Uint8Array): Uint8Array {
   const decipher = createDecipheriv(`aes-${secret.length * 8}-cbc`, secret, body.subarray(0, 16));
@@ -146,6 +178,20 @@ function openGcm(secret: Uint8Array, body: Uint8Array, etcdKey: Uint8Array): Uin
 
 function openSecretbox(secret: Uint8Array, body: Uint8Array): Uint8Array {
   return xsalsa20poly1305(secret, body.subarray(0, 24)).decrypt(body.subarray(24));
+}
+
+function sealCbc(secret: Uint8Array, nonce: Uint8Array, { value }: StoredPair): Uint8Array[] {
+  const cipher = createCipheriv(`aes-${secret.length * 8}-cbc`, secret, nonce);
+  return [cipher.update(value), cipher.final()];
+}
+
+function sealGcm(secret: Uint8Array, nonce: Uint8Array, { key, value }: StoredPair): Uint8Array[] {
+  const cipher = createCipheriv(`aes-${secret.length * 8}-gcm` as "aes-256-gcm", secret, nonce).setAAD(key);
+  return [cipher.update(value), cipher.final(), cipher.getAuthTag()];
+}
+
+function sealSecretbox(secret: Uint8Array, nonce: Uint8Array, { value }: StoredPair): Uint8Array[] {
+  return [xsalsa20poly1305(secret, nonce).encrypt(value)];
 }
 
 /** Every scalar stays a string, so that a key named `1` or `0123` keeps its name. */

@@ -26,7 +26,7 @@ const undo = "If its resource cannot be listed afterwards, delete the key with e
 
 const doubtMessages: Readonly<Record<Doubt, (detail: string) => string>> = {
   "key-unconfirmed": (detail) =>
-    `No live value shows that the API server still reads values with ${detail}. Before you confirm, check that every API server was started with a file that allows them; --encryption-config checks a file. ${undo}`,
+    `No live value shows that the API server still reads values with ${detail}. Before you confirm, check that every API server was started with a file that allows them. Otherwise create any object of the resource, and repeat with --encryption-config. ${undo}`,
   "version-unconfirmed": (detail) => `No live object shows that the API server still reads ${detail}. ${undo}`,
   "encoding-unconfirmed": (detail) => `No live object shows that the API server still reads ${detail} values. ${undo}`,
   "version-not-stored": (detail) =>

@@ -15,9 +15,10 @@ import { type StoredForm, storedFormOf } from "./stored-form.ts";
 /** The live values of one resource that have one form. */
 export interface Usage {
   readonly form: StoredForm;
-  /** The lowest and the highest revision that wrote one of them. */
+  /** The lowest revision that wrote one of them. */
   readonly oldest: bigint;
-  readonly newest: bigint;
+  /** The one that was written last. */
+  readonly newest: KeyValue;
 }
 
 export interface ApiServers {
@@ -104,8 +105,12 @@ async function readUsage(
   for await (const kv of readBelow(cluster, prefix)) {
     const { modRevision: written } = kv;
     const form = storedFormOf(decodeStored(kv, decryptor));
-    const { oldest = written, newest = written } = usage.get(form) ?? {};
-    usage.set(form, { form, oldest: written < oldest ? written : oldest, newest: written > newest ? written : newest });
+    const { oldest = written, newest = kv } = usage.get(form) ?? {};
+    usage.set(form, {
+      form,
+      oldest: written < oldest ? written : oldest,
+      newest: written > newest.modRevision ? kv : newest,
+    });
     unconfirmed.delete("other");
     if (written <= revision) unconfirmed.delete(form);
     if (unconfirmed.size === 0) break;

@@ -1,4 +1,5 @@
 /** Decides which deleted keys are restored, and with which UIDs. A pure function of the past and the present state. */
+import type { StoredPair } from "../kubernetes/encryption-config.ts";
 import type { Candidate } from "./candidates.ts";
 import type { LiveState } from "./live-state.ts";
 import { allocations, definitionPath, generatedResources, isCustom, type ObjectFacts } from "./object-facts.ts";
@@ -57,6 +58,8 @@ export interface Plan {
   readonly skipped: readonly Skipped[];
   /** Restored objects that the API servers may be unable to read. */
   readonly doubtful: readonly Doubtful[];
+  /** Restored objects that get the encryption key of a live value, with that value. */
+  readonly reencrypted: ReadonlyMap<Candidate, StoredPair>;
   /** For each restored dependent, its owners among the restored objects. */
   readonly owners: ReadonlyMap<Candidate, readonly Candidate[]>;
   /** Old UID → the UID that is written in its place. */
@@ -134,10 +137,15 @@ export function makePlan(candidates: readonly Candidate[], live: LiveState, opti
       uids.set(owner.facts.uid, newUid(owner.facts.uid, options.salt));
     else keptOwners.push(owner);
   }
-  const doubtful = [...restored].flatMap((candidate) =>
-    judgeReadability(candidate, evidence).flatMap((verdict) => ("doubt" in verdict ? { candidate, ...verdict } : [])),
-  );
-  return { restored: [...restored], skipped: [...skipped.values()], doubtful, owners, uids, keptOwners };
+  const doubtful: Doubtful[] = [];
+  const reencrypted = new Map<Candidate, StoredPair>();
+  for (const candidate of restored) {
+    for (const verdict of judgeReadability(candidate, evidence)) {
+      if ("doubt" in verdict) doubtful.push({ candidate, ...verdict });
+      if ("encryptLike" in verdict) reencrypted.set(candidate, verdict.encryptLike);
+    }
+  }
+  return { restored: [...restored], skipped: [...skipped.values()], doubtful, reencrypted, owners, uids, keptOwners };
 }
 
 function keyObstacle(

@@ -3,7 +3,7 @@
  * of its resource, and the API does not delete it. The evidence is in the live store; see `api-servers.ts`.
  */
 import { decodeStored } from "../kubernetes/decode.ts";
-import type { Decryptor } from "../kubernetes/encryption-config.ts";
+import type { Decryptor, StoredPair } from "../kubernetes/encryption-config.ts";
 import { messageNamed } from "../kubernetes/schema.ts";
 import { keyBytes } from "../history/scope.ts";
 import type { ApiServers, Usage } from "./api-servers.ts";
@@ -21,10 +21,11 @@ export type Unreadable =
 
 export type Doubt = "key-unconfirmed" | "version-unconfirmed" | "version-not-stored" | "encoding-unconfirmed";
 
-/** `detail` names the key or the version. */
+/** `detail` names the key or the version. With `encryptLike`, the value is readable under the key of that live value. */
 export type Verdict =
   | { readonly reason: Unreadable; readonly detail: string }
-  | { readonly doubt: Doubt; readonly detail: string };
+  | { readonly doubt: Doubt; readonly detail: string }
+  | { readonly encryptLike: StoredPair };
 
 export interface Evidence {
   readonly servers: ApiServers;
@@ -77,20 +78,30 @@ function keyVerdict(
   const doubt = { doubt: "key-unconfirmed", detail: encryption } as const;
   const configured = decryptor?.encryptionsFor(resource)?.map(encryptionText);
   if (configured !== undefined) {
-    if (!configured.includes(encryption)) return retired("the encryption configuration lacks it");
     const decoded = decodeStored({ key: keyBytes(key), value: value! }, decryptor);
     if (decoded.format === "encrypted" && decoded.problem !== undefined) return retired(decoded.problem);
     // An outdated file would not read the live values, or would not have written the latest one.
-    const latest = usage.reduce((a, b) => (b.newest > a.newest ? b : a), usage[0]) as Usage | undefined;
     const isRead = ({ form }: Usage): boolean =>
-      configured.includes(form.encryption) && (form.kind !== "" || form.encryption.startsWith("kms"));
-    const isWritten = latest === undefined || latest.newest < modRevision || latest.form.encryption === configured[0];
-    // The file may have changed since the API servers read it.
-    const isPlausible = same.length > 0 || (isPlain && configured[0] === encryption);
-    if (usage.every(isRead) && isWritten) return isPlausible ? undefined : doubt;
-    return retired("the encryption configuration is not the one with which the live values were written");
+      configured.includes(form.encryption) && (form.kind !== "" || isKms(form.encryption));
+    const latest = usage
+      .filter(({ newest }) => newest.modRevision > modRevision)
+      .toSorted((a, b) => Number(b.newest.modRevision - a.newest.modRevision))
+      .at(0);
+    if (!usage.every(isRead) || (latest !== undefined && latest.form.encryption !== configured[0]))
+      return retired("the encryption configuration is not the one with which the live values were written");
+    // The file may be a copy with a retired key, or newer than the API servers. Only a live value proves a key.
+    if (latest !== undefined && decoded.format !== "encrypted") {
+      if (!isKms(latest.form.encryption)) return { encryptLike: latest.newest };
+      if (same.length === 0) return retired(`later values have ${latest.form.encryption}, and no live one has this`);
+    }
+    if (!configured.includes(encryption)) return retired("the encryption configuration lacks it");
+    if (same.length > 0) return undefined;
+    if (configured[0] === encryption) return isPlain ? undefined : doubt;
+    return decoded.format === "encrypted"
+      ? doubt
+      : retired("no later value shows the current key; create any object of the resource, and repeat");
   }
-  const later = usage.find(({ form, newest }) => form.encryption !== encryption && newest > modRevision);
+  const later = usage.find(({ form, newest }) => form.encryption !== encryption && newest.modRevision > modRevision);
   if (later !== undefined && same.length === 0)
     return retired(`later values have ${later.form.encryption}, and no live one has this`);
   if (servers.hasRestarted === true && !isPlain)
@@ -99,6 +110,8 @@ function keyVerdict(
   // An API server can also reload its keys without a restart.
   return !isPlain || servers.hasRestarted === true ? doubt : undefined;
 }
+
+const isKms = (encryption: string): boolean => encryption.startsWith("kms");
 
 function kindVerdict({ kind }: StoredForm, usage: readonly Usage[]): Verdict | undefined {
   const kinds = new Set(usage.flatMap(({ form }) => form.kind || []));

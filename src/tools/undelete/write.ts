@@ -8,6 +8,7 @@ import { emptyBytes, equalBytes } from "../../base/bytes.ts";
 import type { Client } from "../../client/tools/client.ts";
 import { ClientError, isClientError } from "../../client/client-error.ts";
 import { methods } from "../../client/methods.ts";
+import type { Random } from "../../platform/random.ts";
 import { sleep } from "../../platform/sleep.ts";
 import { Code, reasons } from "../../wire/errors.ts";
 import { Compare_CompareResult, Compare_CompareTarget, TxnRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
@@ -36,6 +37,8 @@ const conflictsMax = 50;
 export interface WriteOptions extends PlanOptions {
   readonly limits: Limits;
   readonly timeoutMs: number;
+  /** For the nonces of encrypted values. */
+  readonly random: Random;
 }
 
 export class Writer {
@@ -107,19 +110,14 @@ export class Writer {
     return prepareReservation(batch, this.#live, access);
   }
 
-  async #commit(batch: readonly Candidate[], { uids }: Plan): Promise<boolean> {
+  async #commit(batch: readonly Candidate[], plan: Plan): Promise<boolean> {
     const reservation = await this.#reserve(batch);
     if (reservation === undefined) return this.#countConflict();
     const keepsCompression = readsCompressed(this.#live.servers);
-    const puts = batch.map(({ key, value = emptyBytes, lease, facts, pinnedUids }) => ({
-      key: keyBytes(key),
-      value:
-        facts === undefined || facts.isEncrypted
-          ? value
-          : replaceUids(keepsCompression || !isCompressed(value) ? value : decompress(value), (uid) =>
-              pinnedUids.has(uid) ? uid : (uids.get(uid) ?? uid),
-            ),
-      lease: this.#live.leases.has(lease) ? lease : 0n,
+    const puts = batch.map((candidate) => ({
+      key: keyBytes(candidate.key),
+      value: this.#valueOf(candidate, plan, keepsCompression),
+      lease: this.#live.leases.has(candidate.lease) ? candidate.lease : 0n,
     }));
     const isAbsent = { target: Compare_CompareTarget.CREATE, result: Compare_CompareResult.EQUAL, createRevision: 0n };
     const request = TxnRequest.fromPartial({
@@ -142,6 +140,20 @@ export class Writer {
     if (isWritten) for (const candidate of batch) this.written.add(candidate);
     this.#onWritten?.(this.written.size);
     return isWritten;
+  }
+
+  #valueOf(candidate: Candidate, { uids, reencrypted }: Plan, keepsCompression: boolean): Uint8Array {
+    const { key, value: stored = emptyBytes, facts, pinnedUids } = candidate;
+    const value =
+      facts === undefined || facts.isEncrypted
+        ? stored
+        : replaceUids(keepsCompression || !isCompressed(stored) ? stored : decompress(stored), (uid) =>
+            pinnedUids.has(uid) ? uid : (uids.get(uid) ?? uid),
+          );
+    const model = reencrypted.get(candidate);
+    if (model === undefined) return value;
+    const randomBytes = (length: number): Uint8Array => this.#options.random.bytes(length);
+    return this.#live.reading.decryptor!.encryptLike(model, { key: keyBytes(key), value }, randomBytes);
   }
 
   #countConflict(): false {

@@ -9,8 +9,8 @@ export const revertCommand: Command = {
   synopsis: "[<prefix>] --since <time or revision>",
   summary: "Gives the keys that changed between two times or revisions their earlier values",
   description: `Reverts what "quorate changes" lists for the same flags. Prints a plan and asks for confirmation. Never overwrites a
-write that the plan did not show, and can be repeated with the revisions that it prints. Existing Kubernetes objects change only when you
-run the kubectl commands that it prints; their manifests are in a private directory in TMPDIR.`,
+write that the plan did not show, and can be repeated with the revisions that it prints. A relative --since needs --dry-run. Existing
+Kubernetes objects change only when you run the kubectl commands that it prints; their manifests are in a private directory in TMPDIR.`,
   example: `  quorate revert --namespace shop --since 14:00 --until 14:10 --from s3://backups/etcd --manager helm
   quorate revert /config/ --since 4711 --dry-run --diff`,
   exitCodes: {

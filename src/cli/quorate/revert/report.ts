@@ -157,7 +157,7 @@ export function reportJson(report: Report, result: Result | undefined, diffs: Vi
 export const windowFlags = ({ since, until }: Report["window"]): string => `--since ${since} --until ${until}`;
 
 function repetitionAdvice(window: Report["window"]): string {
-  return `To repeat or continue this revert, use ${windowFlags(window)}. A relative time or an open end would select later writes.`;
+  return `To repeat or continue this revert, use ${windowFlags(window)}. An open end would select later writes.`;
 }
 
 function hasNews({ plan }: NonNullable<Revert["undelete"]>): boolean {

@@ -1,6 +1,8 @@
 /** The steps of `quorate revert`: read the changes, plan, confirm, write, and print the remaining commands. */
 import { counted } from "../../../base/counted.ts";
 import { messageOf } from "../../../base/errors.ts";
+import { isRelativeTime } from "../../../base/user-time.ts";
+import { NodeRandom } from "../../../platform/node/random.ts";
 import { type ChangeOptions, ChangeSet } from "../../../tools/changes/change-set.ts";
 import { carryOutRevert, prepareRevert, type RevertOptions } from "../../../tools/changes/revert.ts";
 import { resolveWindow } from "../../../tools/changes/window.ts";
@@ -27,6 +29,7 @@ export async function runRevert(invocation: Invocation): Promise<void> {
   const request = readScope(invocation, { isOptional: true });
   const bounds = readBounds(invocation);
   if (bounds.since === undefined) throw badArguments("revert needs --since");
+  if (typeof bounds.since === "number" && !flags.bool("dry-run")) checkFixedStart(flags.text("since"), bounds.since);
   const optionsFor = readChangeOptions(invocation);
   const context = await openContext(invocation, { isQuiet: true });
   const { timeoutMs } = context;
@@ -81,6 +84,15 @@ export async function runRevert(invocation: Invocation): Promise<void> {
   if (isPartial(report, result)) throw new CommandFailure(partialExitCode, undefined);
 }
 
+/** A repetition would start later, and give the keys the values that the first run has reverted. */
+function checkFixedStart(text: string, timeMs: number): void {
+  if (!isRelativeTime(text)) return;
+  const fixed = new Date(Math.min(timeMs, Date.now())).toISOString();
+  throw badArguments(
+    `a relative --since needs --dry-run, because a repetition could undo the revert; give --since ${fixed}`,
+  );
+}
+
 function revertOptions(flags: FlagSet, { scope, manager, decryptor }: ChangeOptions, timeoutMs: number): RevertOptions {
   const [overwrites, detachLeases] = [flags.bool("overwrite"), flags.bool("detach-leases")];
   return {
@@ -91,5 +103,6 @@ function revertOptions(flags: FlagSet, { scope, manager, decryptor }: ChangeOpti
     keepUids: false,
     limits: defaultLimits,
     timeoutMs,
+    random: new NodeRandom(),
   };
 }

@@ -31,8 +31,8 @@ const explanations: Readonly<Record<SkipReason, string>> = {
   "prerequisite-skipped": "the object needs another one that is skipped",
   undecodable: "the API server could not decode the value, and would fail to list the whole resource",
   "key-retired":
-    "the API server may be unable to decrypt the value, and would fail to list the whole resource; if its file lacks the key, " +
-    `add it and restart every API server; then pass that file as --encryption-config; or, with a file that has the key, ${createAgain}`,
+    "the API server may be unable to decrypt the value, and would fail to list the whole resource; pass its current file as " +
+    `--encryption-config, with any retired key added at the end of a copy; if that does not help, ${createAgain}`,
   "version-dropped":
     "the API server would fail to list the whole resource; add the version to the CustomResourceDefinition and repeat, or " +
     `${createAgain}, in a current version`,
@@ -109,7 +109,7 @@ function sourceLine({
 }
 
 function restoredLines({ choice, plan, batches }: Proposal): string[] {
-  const { restored, uids } = plan;
+  const { restored, uids, reencrypted } = plan;
   const counts = new Map<string, number>();
   for (const { facts } of restored) {
     const resource = facts?.resource ?? "other keys";
@@ -130,6 +130,9 @@ function restoredLines({ choice, plan, batches }: Proposal): string[] {
     ...(renewed === 0
       ? []
       : [`New UIDs protect ${counted(renewed, "owner")} from the garbage collector's cache; references are updated.`]),
+    ...(reencrypted.size === 0
+      ? []
+      : [`Stored with the encryption of the newest live value of the resource: ${counted(reencrypted.size, "key")}.`]),
     ...(batches.splitTrees === 0
       ? []
       : [`Too large for one transaction and written owners first: ${counted(batches.splitTrees, "owner tree")}.`]),

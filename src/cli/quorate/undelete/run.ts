@@ -1,6 +1,7 @@
 /** The steps of `quorate undelete`: choose a revision, plan, confirm, write. */
 import { counted } from "../../../base/counted.ts";
 import { messageOf } from "../../../base/errors.ts";
+import { NodeRandom } from "../../../platform/node/random.ts";
 import { ClusterHistory, retryIfCompacted } from "../../../tools/history/cluster-history.ts";
 import { jsonText } from "../../../tools/kubernetes/json.ts";
 import { defaultLimits } from "../../../tools/undelete/batches.ts";
@@ -33,6 +34,7 @@ export async function runUndelete(invocation: Invocation): Promise<void> {
     detachLeases: flags.bool("detach-leases"),
     limits: { ...defaultLimits, operations: Number(flags.integer("max-txn-ops")) },
     timeoutMs,
+    random: new NodeRandom(),
   };
   const proposal = await propose(client, selection, options);
   const { plan, choice } = proposal;
