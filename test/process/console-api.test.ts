@@ -141,6 +141,28 @@ test("a write to /registry, or to a Kubernetes object elsewhere, needs a second 
   }
 });
 
+const widget = (version: string, size: number): string =>
+  JSON.stringify({ apiVersion: `example.com/${version}`, kind: "Widget", size });
+
+test.each([
+  ["k8s:enc:aescbc:v1:old:one", "k8s:enc:aescbc:v1:old:two", undefined],
+  ["k8s:enc:aescbc:v1:old:one", "k8s:enc:aescbc:v1:new:two", "quorate revert"],
+  [secretValue("plain"), "k8s:enc:kms:v2:vault:two", "quorate revert"],
+  ["k8s:enc:aescbc:v1:old:one", undefined, "quorate undelete"],
+  [widget("v1", 1), widget("v1", 2), undefined],
+  [widget("v1", 1), "overwritten", undefined],
+  [widget("v1", 1), undefined, undefined],
+  [widget("v1beta1", 1), widget("v1", 2), "quorate revert"],
+])("a version is restored only if the API server can read it: %s over %s", async (earlier, current, advice) => {
+  const key = "/registry/restored/shop/a";
+  const fromRevision = await put(client, key, earlier);
+  if (current === undefined) await client.call(methods.deleteRange, { key: bytes(key) });
+  const modRevision = current === undefined ? 0 : await put(client, key, current);
+  const write = served.call("write", { key, modRevision, type: "restore", fromRevision, isConfirmed: true });
+  await (advice === undefined ? write : expect(write).rejects.toThrow(advice));
+  expect(await get(client, key)).toBe(advice === undefined ? earlier : current);
+});
+
 test("saving an unchanged draft keeps every byte and the lease", async () => {
   const { ID: lease } = await client.call(methods.leaseGrant, { TTL: 3_600n });
   const key = "/write/bytes";

@@ -1,6 +1,7 @@
 /** Edits, deletions and restores. Each is previewed as a diff, and applied only if the key's revision is unchanged. */
 import { hex16 } from "../../../base/hex.ts";
 import { methods } from "../../../client/methods.ts";
+import { encryptionOf } from "../../kubernetes/encryption-config.ts";
 import { type StoredValue, type ViewOptions, viewValue } from "../../kubernetes/view.ts";
 import { Compare, Compare_CompareTarget, RequestOp, type TxnRequest } from "../../../wire/gen/etcdserverpb/rpc.ts";
 import type { KeyValue } from "../../../wire/gen/mvccpb/kv.ts";
@@ -58,10 +59,24 @@ async function planWrite(reader: Reader, change: WriteRequest): Promise<Plan> {
       : await existingVersion(reader, key, change.fromRevision);
   const { lease, notes } = await chooseLease(reader, before?.lease ?? source.lease);
   const after = { key: toBytes(key), value: source.value, modRevision: BigInt(modRevision), lease };
+  if (change.type === "restore") checkStoredForm(before, after);
   if (before !== undefined && viewValue(before).format === "json" && viewValue(after).format !== "json") {
     notes.push("The current value is JSON, and the new value is not.");
   }
   return { before, after, notes };
+}
+
+/** One value under a retired encryption key or in a dropped version makes the API server fail every list of its resource. */
+function checkStoredForm(current: StoredValue | undefined, earlier: StoredValue): void {
+  const sides = [current, earlier];
+  const encryptions = new Set(sides.map((side) => JSON.stringify(side && encryptionOf(side.value))));
+  const versions = new Set(sides.flatMap((side) => (side && viewValue(side).apiVersion) ?? []));
+  if (encryptions.size === 1 && versions.size <= 1) return;
+  const [cause, command] =
+    current === undefined
+      ? ["This version is encrypted", "undelete"]
+      : ["This version has another encryption key or API version than the current one", "revert"];
+  throw new ApiError("invalid", `${cause}, so the API server may be unable to read it. Use quorate ${command}.`);
 }
 
 async function chooseLease(reader: Reader, lease: bigint): Promise<{ lease: bigint; notes: string[] }> {
