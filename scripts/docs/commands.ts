@@ -1,6 +1,8 @@
 /** docs/reference/quorate-cli.md: the command tree of `quorate`. */
 import { variableOf } from "../../src/cli/etcdctl/global-flags.ts";
-import { s3WriteFlags } from "../../src/cli/quorate/backup/repository-flags.ts";
+import { allowUnencryptedFlag, recipientFlags } from "../../src/cli/quorate/backup/recipients.ts";
+import { s3ConnectionFlags, s3WriteFlags } from "../../src/cli/quorate/backup/repository-flags.ts";
+import { changeFlags } from "../../src/cli/quorate/changes/change-flags.ts";
 import {
   commandFlagsOf,
   connectionFlagsOf,
@@ -10,7 +12,9 @@ import {
   runnablePaths,
   unknownCommandExitCode,
 } from "../../src/cli/quorate/command-line/contract.ts";
+import { valueFlags } from "../../src/cli/quorate/get/value-flags.ts";
 import { archiveFlags } from "../../src/cli/quorate/history/archive-flags.ts";
+import { scopeFlags } from "../../src/cli/quorate/history/scope-flags.ts";
 import { program } from "../../src/cli/quorate/program.ts";
 import { type CommandPath, pathName } from "../../src/cli/shared/command.ts";
 import { ExitCode } from "../../src/cli/shared/failure.ts";
@@ -25,26 +29,42 @@ const flagGroups = [
   {
     title: "S3 flags",
     introduction: "See [S3 settings](s3.md). `--s3-as-of` is listed with the commands that have it.",
-    specs: s3WriteFlags,
+    specs: s3ConnectionFlags,
+  },
+  {
+    title: "Upload flags",
+    introduction: "They apply to the objects that a command writes to S3.",
+    specs: s3WriteFlags.filter((spec) => !s3ConnectionFlags.includes(spec)),
+  },
+  {
+    title: "Encryption flags",
+    introduction: "They [encrypt backups](../operations/backup.md#encryption).",
+    specs: [...recipientFlags, allowUnencryptedFlag],
   },
   {
     title: "History flags",
     introduction: "They select the backup from which a command [reads the past](undelete.md#reading-backups).",
     specs: archiveFlags.filter((spec) => !s3WriteFlags.includes(spec)),
   },
+  { title: "Selection flags", introduction: "They select keys, in place of a prefix.", specs: scopeFlags },
+  {
+    title: "Change flags",
+    introduction: "They select writes.",
+    specs: changeFlags.filter((spec) => !scopeFlags.includes(spec)),
+  },
+  { title: "Value flags", introduction: "They control how Kubernetes objects are shown.", specs: valueFlags },
 ];
 
 export function commandsPage(): string {
   const paths = runnablePaths([program.root]);
-  const link = (name: string): string => `[${code(name)}](#${anchorOf(name)})`;
-  const overview = paths.map((path) => [link(pathName(path)), plain(path[path.length - 1].summary)]);
+  const link = (name: string): string => `[${code(name.replace(/^quorate /, ""))}](#${anchorOf(name)})`;
   const globalRows = connectionFlagsOf([program.root]).map((spec) => {
     const [flag, ...rest] = flagRow(spec);
     return [`${flag}<br>${code(variableOf(spec.name))}`, ...rest];
   });
   return page("The quorate command", "src/cli/quorate", [
     "`quorate` provides the operations that `etcdctl` and `etcdutl` lack. `quorate help COMMAND` prints a section of this page.",
-    table(["Command", "Purpose"], overview),
+    `The commands are ${paths.map((path) => link(pathName(path))).join(", ")}.`,
     "## Exit codes",
     `Every command exits with ${ExitCode.BadArguments} if a flag or an argument is unknown, missing or invalid. An unknown ` +
       `command exits with ${unknownCommandExitCode}, and a \`--write-out\` format that only \`etcdctl\` has with ${ExitCode.BadFeature}. ` +
@@ -82,13 +102,13 @@ function commandSection(path: CommandPath): string[] {
   return [
     `## ${pathName(path)}`,
     plain(command.summary).replace(/\.?$/, "."),
-    codeBlock(usageLine(path)),
+    ...(command.synopsis === undefined ? [] : [codeBlock(usageLine(path))]),
     ...description.map((paragraph) => (/^ /m.test(paragraph) ? codeBlock(paragraph) : plain(paragraph))),
     codeBlock(exampleLines(command).join("\n")),
     ...(rows.length === 0 ? [] : [table(flagHeader, rows)]),
     ...(groups.length === 0
       ? []
-      : [`It also takes the ${groups.map(({ title }) => `[${title}](#${anchorOf(title)})`).join(" and the ")}.`]),
+      : [`It also takes: ${groups.map(({ title }) => `[${title}](#${anchorOf(title)})`).join(", ")}.`]),
     ...(exitRows.length === 0 ? [] : [table(["Exit code", "Meaning"], exitRows)]),
   ];
 }

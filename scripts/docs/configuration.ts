@@ -29,13 +29,17 @@ const gateEffects: Record<GateName, string> = {
 };
 
 export function configurationPage(): string {
-  const flagTables = sections.flatMap((section) => [
-    `## ${section}`,
-    table(
-      ["Flag and variable", "Type", "Default", "Description"],
-      flagNames.filter((name) => flags[name].section === section).map(flagRow),
-    ),
-  ]);
+  const flagTables = sections.flatMap((section) => {
+    const names = flagNames.filter((name) => flags[name].section === section);
+    const replacements = names.map((name) => /^Deprecated; use (\S+)\.$/.exec(flags[name].help)?.[1]);
+    const flagTable = replacements.includes(undefined)
+      ? table(["Flag and variable", "Type", "Default", "Description"], names.map(flagRow))
+      : table(
+          ["Flag and variable", "Same as"],
+          names.map((name, at) => [flagRow(name)[0], code(replacements[at]!)]),
+        );
+    return [`## ${section}`, flagTable];
+  });
   const gateRows = Object.entries(gates).map(([name, gate]) => [
     code(name),
     gate.stage.toLowerCase(),
