@@ -107,6 +107,14 @@ export const consensusMutations = {
       return () => undos.forEach((undo) => undo());
     },
   },
+  "pair-of-five-reads": {
+    description: "a leader and the voter that asks confirm a read in a cluster of any size",
+    hints: { members: 5, faults: ["drift"], failovers: ["leaderInMinority"], fills: false, ordering: true },
+    install: () =>
+      wrap(Tracker.prototype, "isQuorumPair", function (this: Tracker, _isQuorumPair, one, other) {
+        return one !== other && this.config.voters.has(one) && this.config.voters.has(other);
+      }),
+  },
   "empty-member-votes": {
     description: "a member with an empty volume does not learn from its peers that its ID has been used",
     hints: { faults: ["lostVolume"], fills: false, pace: { meanMs: 2_000, longestMs: 1_000 } },

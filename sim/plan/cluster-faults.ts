@@ -7,7 +7,7 @@ import type { Fault, FaultKind, Target } from "./plan.ts";
 /** Backup store faults, read faults, WAL stalls and failovers are drawn from separate random streams. */
 export type ClusterFaultKind = Exclude<
   FaultKind,
-  "storeFault" | "badReads" | "stalledWal" | "proxyRestart" | "overQuota"
+  "storeFault" | "badReads" | "stalledWal" | "proxyRestart" | "overQuota" | "split"
 >;
 
 export interface FaultOptions {

@@ -61,6 +61,7 @@ export function drawPlan(options: DrawOptions): Plan {
     hasReserve: filling.reserveUser !== undefined,
     hasPipelines: ordering.pipeliners !== undefined,
     hasLocks: locks.lockUsers !== undefined,
+    hasMinorityPair: size > 3 && (seed >= firstOldSeed || options.failovers !== undefined),
   };
   const failovers = options.failovers ?? (options.faults && []);
   return {

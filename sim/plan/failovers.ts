@@ -42,6 +42,8 @@ const failovers = {
   leaderIsolated: (atMs, random) => [
     { kind: "isolate", atMs, target: "leader", way: "both", fromClients: false, forMs: 2_000 + random.below(1_000) },
   ],
+  /** The leader keeps one follower, whose clients read while the others elect a leader and write. */
+  leaderInMinority: (atMs, random) => [{ kind: "split", atMs, forMs: 2_000 + random.below(1_000) }],
   overQuota: (atMs) => [{ kind: "overQuota", atMs, forMs: overQuotaMs }],
 } satisfies Record<string, (atMs: number, random: SeededRandom) => Fault[]>;
 
@@ -49,25 +51,28 @@ export type Failover = keyof typeof failovers;
 
 const forPipelines: readonly Failover[] = ["lostProposals", "stalledLeaderKilled"];
 
-/** The clients of a plan that decide which failovers it may have. */
+/** The properties of a plan that decide which failovers it may have. */
 export interface FailoverClients {
   /** A client relies on the space reserve, so no fault may raise NOSPACE. */
   readonly hasReserve: boolean;
   readonly hasPipelines: boolean;
   readonly hasLocks: boolean;
+  /** Two members are not a quorum. */
+  readonly hasMinorityPair: boolean;
 }
 
 /** One run in two has failovers. They use a separate random stream, so the rest of the plan is unaffected. */
 export function drawFailovers(
   seed: number,
   durationMs: number,
-  { hasReserve, hasPipelines, hasLocks }: FailoverClients,
+  { hasReserve, hasPipelines, hasLocks, hasMinorityPair }: FailoverClients,
   requested: readonly Failover[] | undefined,
 ): Fault[] {
   const random = new SeededRandom(seed ^ 0xfa11);
   const kinds = new Set(requested ?? (random.below(2) === 0 ? (Object.keys(failovers) as Failover[]) : []));
   if (!hasPipelines) for (const kind of forPipelines) kinds.delete(kind);
   if (!hasLocks) kinds.delete("leaderIsolated");
+  if (!hasMinorityPair) kinds.delete("leaderInMinority");
   const endsOverQuota = kinds.delete("overQuota") && !hasReserve && (requested !== undefined || random.below(2) === 0);
   // It comes last, because the alarm rejects writes for the rest of the run.
   const endMs = endsOverQuota ? Math.max(0, durationMs - overQuotaMs) : durationMs;

@@ -70,6 +70,8 @@ export type Fault = { readonly atMs: number } & (
       readonly isOneWay: boolean;
       readonly forMs: number;
     }
+  /** Partitions the leader and one other member from the rest. Clients reach both sides. */
+  | { readonly kind: "split"; readonly forMs: number }
   | {
       readonly kind: "badNetwork";
       readonly target: Target;

@@ -141,6 +141,8 @@ export class Nemesis {
         return this.#isolate(machine, fault);
       case "cut":
         return this.#cut(fault);
+      case "split":
+        return this.#split(fault.forMs);
       case "badNetwork":
         return this.#degradeNetwork(machine, fault, fault.forMs);
       case "reset":
@@ -315,6 +317,17 @@ export class Nemesis {
     if (isOneWay) internet.cutOneWay(a, b);
     else internet.cut(a, b);
     this.#revertAfter(forMs, () => internet.heal(a, b));
+  }
+
+  #split(forMs: number): void {
+    const { internet, machines } = this.#parts.world;
+    const pair = [this.#target("leader"), this.#target("lastFollower")];
+    for (const one of pair) {
+      for (const other of machines.filter((machine) => !pair.includes(machine))) {
+        internet.cut(one.host, other.host);
+        this.#revertAfter(forMs, () => internet.heal(one.host, other.host));
+      }
+    }
   }
 
   #degradeNetwork(machine: Machine, { delayMs, jitterMs, lossRate }: Omit<Link, "isCut">, forMs: number): void {

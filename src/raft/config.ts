@@ -46,6 +46,11 @@ export interface RaftConfig {
    * that is slow to acknowledge could otherwise be sent `messageBytesMax` per read. Default false, as in etcd-io/raft.
    */
   emptyRepeatedProbes?: boolean;
+  /**
+   * A leader responds to a follower's read without heartbeats if the two are a quorum. Default false, as in etcd-io/raft.
+   * See docs/decisions/0025-follower-reads.md.
+   */
+  pairConfirmsReads?: boolean;
   /** A leader that does not hear from a quorum within the election timeout steps down. Default false. */
   checkQuorum?: boolean;
   /**
@@ -86,6 +91,7 @@ export function completeConfig(config: RaftConfig): CompleteConfig {
     uncommittedBytesMax: config.uncommittedBytesMax ?? Infinity,
     inflightBytesMax: config.inflightBytesMax ?? Infinity,
     emptyRepeatedProbes: config.emptyRepeatedProbes ?? false,
+    pairConfirmsReads: config.pairConfirmsReads ?? false,
     checkQuorum: config.checkQuorum ?? false,
     preVote: config.preVote ?? false,
     readOnly: config.readOnly ?? "safe",

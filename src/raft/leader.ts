@@ -159,7 +159,7 @@ function readIndex(raft: Raft, message: Message): void {
 }
 
 function confirmRead(raft: Raft, message: Message): void {
-  if (raft.config.readOnly === "leaseBased" || raft.tracker.isSoleVoter(raft.id)) {
+  if (raft.config.readOnly === "leaseBased" || raft.tracker.isSoleVoter(raft.id) || isConfirmedByPair(raft, message)) {
     respondToRead(raft, message, raft.log.committed);
     return;
   }
@@ -170,6 +170,15 @@ function confirmRead(raft: Raft, message: Message): void {
   }
   raft.readOnly.acknowledge(raft.id, context);
   broadcastHeartbeatFor(raft, context);
+}
+
+/**
+ * A follower ignores a response from an earlier term. So if it accepts this one, neither it nor this leader had voted in a
+ * later term when the read began, which is all that heartbeats would prove. A follower that is being probed still gets them,
+ * because its response resumes the replication that the read waits for.
+ */
+function isConfirmedByPair({ config, id, tracker }: Raft, { from }: Message): boolean {
+  return config.pairConfirmsReads && tracker.isQuorumPair(id, from) && tracker.get(from)?.state === "replicate";
 }
 
 function warnReadDropped(raft: Raft, message: Message): void {

@@ -2,22 +2,27 @@
  * Raft's safety properties under random schedules: messages are lost, duplicated and reordered; nodes crash, lose their
  * pending writes and restart; members are added, demoted and removed; logs are compacted. Each run has one random seed.
  *
- * Checked at every step: each term has at most one leader, and all nodes apply the same entry at each index. Checked at
- * the end, after the network has healed: the group commits a proposal, and all logs agree.
+ * Checked at every step: each term has at most one leader, all nodes apply the same entry at each index, and a read index
+ * covers every entry that any node had applied when the read began. Checked at the end, after the network has healed: the
+ * group commits a proposal, and all logs agree.
  */
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
+import { wrap } from "../../sim/world/wrap.ts";
+import { fullOr } from "../../test/support/counts.ts";
 import { isLocalThread, LOCAL_APPEND_THREAD, MessageType } from "../wire/raft/types.ts";
 import type { ConfChangeSingle, ConfState, Entry, Message } from "../wire/raft/types.ts";
 import { decodeConfChangeEntry, isConfChangeEntry } from "./confchange/conf-change.ts";
 import { RaftError } from "./errors.ts";
 import { MemoryStorage } from "./memory-storage.ts";
 import { RawNode } from "./raw-node.ts";
+import { Tracker } from "./tracker.ts";
 
 const NODES = 5;
 const STEPS = 4_000;
 /** Rounds within which a healed group must elect a leader and commit. Each election takes a few dozen ticks. */
 const HEALING_ROUNDS = 2_000;
 const DIFFERENT_ENTRIES = "two nodes applied different entries at one index";
+const staleRead = "a read index is below an entry that was applied before the read";
 
 const silent = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
 
@@ -61,16 +66,20 @@ class SimNode {
 class Cluster {
   readonly nodes: SimNode[] = [];
   network: Message[] = [];
+  confirmedReads = 0;
   readonly #random: Random;
   readonly #features: Features;
   readonly #leaders = new Map<number, bigint>();
   readonly #history = new Map<number, string>();
+  /** By read, the highest index that any node had applied at its start. */
+  readonly #reads: number[] = [];
+  #appliedMax = 0;
   #proposals = 0;
 
-  constructor(random: Random, features: Features) {
+  constructor(random: Random, features: Features, voters = [1n, 2n, 3n], learners: bigint[] = []) {
     this.#random = random;
     this.#features = features;
-    const confState = { voters: [1n, 2n, 3n], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
+    const confState = { voters, learners, votersOutgoing: [], learnersNext: [], autoLeave: false };
     for (let i = 1; i <= NODES; i++) this.nodes.push(new SimNode(BigInt(i), confState));
     for (const node of this.nodes) this.start(node);
   }
@@ -94,6 +103,7 @@ class Cluster {
       inflightCountMax: this.#features.small ? 2 : 256,
       applyingBytesMax: this.#features.small ? 30 : Infinity,
       emptyRepeatedProbes: this.#features.emptyProbes === true,
+      pairConfirmsReads: true,
       stepDownOnRemoval: true,
     });
   }
@@ -107,6 +117,10 @@ class Cluster {
   propose(node: SimNode): void {
     const data = new TextEncoder().encode(`p${this.#proposals++}`);
     this.#unlessDropped(() => node.raft?.propose(data));
+  }
+
+  read(node: SimNode): void {
+    node.raft?.readIndex(Buffer.from(String(this.#reads.push(this.#appliedMax) - 1)));
   }
 
   proposeConfChange(node: SimNode): void {
@@ -136,6 +150,10 @@ class Cluster {
   takeReady(node: SimNode): void {
     if (node.raft === undefined || !node.raft.hasReady()) return;
     const ready = node.raft.ready();
+    for (const { index, context } of ready.readStates) {
+      expect(index, staleRead).toBeGreaterThanOrEqual(this.#reads[Number(Buffer.from(context).toString())]);
+      this.confirmedReads++;
+    }
     if (!this.#features.async) {
       if (ready.hardState !== undefined) node.storage.setHardState(ready.hardState);
       if (ready.snapshot !== undefined) this.#installSnapshot(node, ready.snapshot);
@@ -213,6 +231,7 @@ class Cluster {
       if (recorded === undefined) this.#history.set(entry.index, content);
       else expect(content, DIFFERENT_ENTRIES).toBe(recorded);
       node.applied = entry.index;
+      this.#appliedMax = Math.max(this.#appliedMax, entry.index);
       if (isConfChangeEntry(entry) && node.raft !== undefined) {
         node.confState = node.raft.applyConfChange(decodeConfChangeEntry(entry));
       }
@@ -289,6 +308,72 @@ test.each(Array.from({ length: 32 }, (_, seed) => seed))(
     runSchedule(seed, { async: bit(0), preVote: bit(1), checkQuorum: bit(2), small: bit(3), emptyProbes: bit(4) });
   },
 );
+
+/**
+ * Reads at every node, while partitions leave the leader with one other node. Messages across a partition are delayed until it
+ * ends. @returns the number of confirmed reads.
+ */
+function runPartitionedReads(seed: number): number {
+  const random = seeded(seed);
+  const features = { async: random(2) === 0, preVote: random(2) === 0, checkQuorum: random(4) === 0, small: false };
+  const ids = [1n, 2n, 3n, 4n, 5n];
+  const voterCount = 2 + random(4);
+  const members = [ids.slice(0, voterCount), ids.slice(voterCount)] as const;
+  const cluster = new Cluster(random, features, ...members);
+  let pair: (bigint | undefined)[] = [];
+  const delayed: Message[] = [];
+  for (let i = 0; i < 3 * STEPS; i++) {
+    if (i % 1_500 === 0) {
+      cluster.network.push(...delayed.splice(0));
+      pair = pair.length > 0 ? [] : [cluster.leader()?.id, ids[random(NODES)]];
+    }
+    const node = cluster.nodes[random(NODES)];
+    const roll = random(1000);
+    if (roll < 400) {
+      const position = random(Math.min(cluster.network.length, 8) || 1);
+      const message = cluster.network.at(position);
+      if (message === undefined) continue;
+      if (pair.includes(message.from) !== pair.includes(message.to))
+        delayed.push(...cluster.network.splice(position, 1));
+      else if (random(50) === 0) cluster.lose(position);
+      else cluster.deliver(position, random(50) === 0);
+    } else if (roll < 650) cluster.takeReady(node);
+    else if (roll < 800) cluster.doAppendWork(node);
+    else if (roll < 900) cluster.doApplyWork(node);
+    else if (roll < 950) node.raft?.tick();
+    else if (roll < 960) cluster.propose(node);
+    else if (roll < 980) cluster.read(node);
+    else if (roll < 984) cluster.proposeConfChange(node);
+    else if (roll < 985) node.raft?.transferLeader(ids[random(NODES)]);
+    else if (roll < 986) cluster.crash(node);
+    else if (node.raft === undefined) cluster.start(node);
+  }
+  return cluster.confirmedReads;
+}
+
+const readSeeds = (count: number): number[] =>
+  Array.from({ length: count }, (_, at) => 1000 * Number(process.env["QUORATE_SEED"] ?? 0) + at);
+
+test("no read is stale when a leader and the follower that asks confirm it", () => {
+  const seeds = readSeeds(Number(process.env["QUORATE_RUNS"] ?? fullOr(200, 40)));
+  const confirmed = seeds.reduce((sum, seed) => sum + runPartitionedReads(seed), 0);
+  expect(confirmed).toBeGreaterThan(20 * seeds.length);
+});
+
+const widerPairs: Record<string, (tracker: Tracker, leader: bigint, asker: bigint) => boolean> = {
+  "a learner": ({ config }, _leader, asker) => config.learners.has(asker),
+  "two of four or five voters": ({ config: { voters } }, leader, asker) =>
+    !voters.joint && leader !== asker && voters.has(leader) && voters.has(asker),
+};
+
+test.each(Object.entries(widerPairs))("the checker detects reads that are confirmed with %s", (_name, isAlsoPair) => {
+  onTestFinished(
+    wrap(Tracker.prototype, "isQuorumPair", function (this: Tracker, isQuorumPair, one, other) {
+      return isQuorumPair.call(this, one, other) || isAlsoPair(this, one, other);
+    }),
+  );
+  expect(() => readSeeds(200).forEach(runPartitionedReads)).toThrow(staleRead);
+});
 
 test("the checker detects two nodes applying different entries", () => {
   // A node that loses its log after acknowledging entries violates Raft's assumptions, which must be detected.

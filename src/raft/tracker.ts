@@ -122,6 +122,12 @@ export class Tracker {
     return incoming.size === 1 && !joint && incoming.has(id);
   }
 
+  /** Whether two different voters are a quorum by themselves. Never in a joint configuration, which etcd does not use. */
+  isQuorumPair(one: bigint, other: bigint): boolean {
+    const { incoming, joint } = this.#config.voters;
+    return incoming.size <= 3 && !joint && one !== other && incoming.has(one) && incoming.has(other);
+  }
+
   /** The highest index that a quorum is known to hold. */
   committedIndex(): number {
     return Math.min(this.#quorumMatch(this.#incoming), this.#quorumMatch(this.#outgoing));

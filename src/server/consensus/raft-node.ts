@@ -49,6 +49,7 @@ export function createRaftNode({ config, memberId, storage, random, log }: RaftN
     inflightCountMax: config.applyAhead ? INFLIGHT_MESSAGES_AHEAD_MAX : INFLIGHT_MESSAGES_MAX,
     inflightBytesMax: inflightBytesMax(config),
     emptyRepeatedProbes: true,
+    pairConfirmsReads: true,
     checkQuorum: true,
     preVote: config.preVote,
   });
