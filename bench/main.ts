@@ -9,6 +9,7 @@ import { bursts } from "./bursts/compare.ts";
 import { client } from "./client.ts";
 import { help, parseCommandLine } from "./command-line.ts";
 import { faults } from "./faults/compare.ts";
+import { features } from "./features/compare.ts";
 import { follower } from "./follower.ts";
 import { history } from "./history/compare.ts";
 import { kubernetes } from "./kubernetes/compare.ts";
@@ -41,6 +42,7 @@ const implementations: { [Name in ScenarioName]: (options: OptionsOf<Name>) => P
   operations,
   follower,
   history,
+  features,
   large,
   size,
   maintenance,

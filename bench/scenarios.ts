@@ -190,6 +190,18 @@ export const scenarios = {
       json,
     },
   },
+  features: {
+    summary: "The CPU time of each feature through each interface, on small and large data",
+    options: {
+      only,
+      sizes: listOf(oneOf("small", "keys", "values")),
+      rounds,
+      quick: flag,
+      ...programs,
+      baseline,
+      json,
+    },
+  },
   large: {
     summary: "Reads, snapshot, restart and compaction of a database of large values",
     options: {

@@ -41,12 +41,13 @@ export class Tool implements Measured {
   readonly name = "tool";
   #child: ChildProcess | undefined;
 
-  async run(command: string, args: readonly string[]): Promise<void> {
+  async run(command: string, args: readonly string[], exitCodeMax = 0): Promise<void> {
     const child = (this.#child = spawn(command, args, { stdio: ["ignore", "ignore", "pipe"] }));
     const [errors] = await Promise.all([text(child.stderr), once(child, "exit")]).finally(
       () => (this.#child = undefined),
     );
-    if (child.exitCode !== 0) throw new Error(`${command} ${args.join(" ")}: ${errors.slice(-1000)}`);
+    if ((child.exitCode ?? Infinity) > exitCodeMax)
+      throw new Error(`${command} ${args.join(" ")}: ${errors.slice(-1000)}`);
   }
 
   usage(): MemberUsage {
