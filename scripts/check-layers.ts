@@ -58,6 +58,7 @@ const host = [
   "offline/unpack/zip.ts",
   // Seeds a hash table; the result does not depend on the seed.
   "offline/inspect/live-rows.ts",
+  "offline/inspect/record-table.ts",
   // Loads node:crypto on demand, for SHA-256 only.
   "client/tools/snapshot-download.ts",
   // Waits for pending promises between simulated events.

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { fullOr } from "../../../test/support/counts.ts";
 import { limitedFiles } from "../../../test/support/limited-files.ts";
 import { runToCompletion } from "../../base/steps.ts";
-import { KeySorter } from "./key-sorter.ts";
+import { KeySorter, type RecordFormat } from "./key-sorter.ts";
 import { type KeyTotal, keyTotalFormat } from "./key-totals.ts";
 
 /** Some keys are larger than a buffer, and some are not ASCII. */
@@ -51,4 +51,28 @@ test("totals match a reference map for any table size, number of merge passes an
   await fc.assert(property, { numRuns: fullOr(100, 40) });
   expect(files.counts.writes).toBeGreaterThan(0);
   expect(files.counts.failures).toBeGreaterThan(0);
+});
+
+test("keys with common prefixes are sorted by their bytes, and the newest record of each remains", async () => {
+  const format: RecordFormat<{ key: string; at: number }> = {
+    bytes: 2,
+    write: ({ at }, buffer, offset) => buffer.writeUInt16LE(at, offset),
+    read: (key, buffer, offset) => ({ key, at: buffer.readUInt16LE(offset) }),
+  };
+  const key = fc
+    .tuple(fc.nat(9), fc.string({ unit: fc.constantFrom("\0", "a", "\x80", "\xff"), maxLength: 5 }))
+    .map(([shared, rest]) => "a".repeat(shared) + rest);
+  const property = fc.property(
+    fc.array(key, { maxLength: 600, size: "max" }),
+    fc.constantFrom(3000, 1e9),
+    (all, tableBytes) => {
+      const limits = { tableBytes, runsPerMerge: 3 };
+      const sorter = new KeySorter(format, { createFile: limitedFiles().create(), limits });
+      for (const [at, each] of all.entries()) sorter.addBlocking({ key: each, at });
+      const expected = [...new Set(all)].sort().map((each) => ({ key: each, at: all.lastIndexOf(each) }));
+      expect([...runToCompletion(sorter.sorted())]).toEqual(expected);
+      sorter.close();
+    },
+  );
+  await fc.assert(property, { numRuns: fullOr(100, 20) });
 });

@@ -1,26 +1,13 @@
 /**
  * Keeps one record for each key and returns them in key order, in fixed memory: an external merge sort. When a table of limited
- * size is full, it is written to a temporary file as a sorted run. A record of a run is:
- *
- *     key length u32, little endian | the fields, as the format writes them | key
+ * size is full, it is written to a temporary file as a sorted run. A run has the records of record-table.ts.
  */
 import { runToCompletion, type Steps } from "../../base/steps.ts";
 import { DiskError, type DiskFile } from "../../platform/disk.ts";
+import { type Keyed, lengthBytes, type RecordFormat, RecordTable } from "./record-table.ts";
 import type { TemporaryFiles } from "./temporary-files.ts";
 
-export interface Keyed {
-  /** Latin-1, so that strings compare as bytes do. */
-  readonly key: string;
-}
-
-export interface RecordFormat<Item extends Keyed> {
-  /** The size of the fields other than the key. */
-  readonly bytes: number;
-  write(item: Item, buffer: Buffer, at: number): void;
-  read(key: string, buffer: Buffer, at: number): Item;
-  /** The record that replaces two of the same key. Default: the newer one. */
-  combine?(older: Item, newer: Item): Item;
-}
+export type { Keyed, RecordFormat };
 
 interface SortLimits {
   /** The memory of the table, estimated as {@link entryBytes} plus the length for each key. */
@@ -40,7 +27,6 @@ export interface SortSpace {
 /** About 30,000 keys of Kubernetes in a run, and 7 million in one merge. */
 const defaultLimits: SortLimits = { tableBytes: 6 << 20, runsPerMerge: 256 };
 const entryBytes = 140;
-const lengthBytes = 4;
 const bufferBytes = 32 << 10;
 const recordsPerStep = 1_000;
 
@@ -56,7 +42,7 @@ export class KeySorter<Item extends Keyed> {
   readonly #createFile: TemporaryFiles;
   readonly #limits: SortLimits;
   readonly #users: SortSpace["users"];
-  readonly #table = new Map<string, Item>();
+  #table: RecordTable<Item>;
   #tableBytes = 0;
   #file: DiskFile | undefined;
   #fileBytes = 0;
@@ -66,6 +52,7 @@ export class KeySorter<Item extends Keyed> {
 
   constructor(format: RecordFormat<Item>, { createFile, limits = defaultLimits, users }: SortSpace) {
     this.#format = format;
+    this.#table = new RecordTable(format);
     this.#createFile = createFile;
     this.#limits = limits;
     this.#users = users;
@@ -78,10 +65,9 @@ export class KeySorter<Item extends Keyed> {
 
   /** Takes records from oldest to newest. @returns whether the key is new to the table. */
   add(item: Item): boolean {
-    const older = this.#table.get(item.key);
-    this.#table.set(item.key, older === undefined ? item : this.#combine(older, item));
-    if (older === undefined) this.#tableBytes += entryBytes + item.key.length;
-    return older === undefined;
+    const isNew = this.#table.add(item);
+    if (isNew) this.#tableBytes += entryBytes + item.key.length;
+    return isNew;
   }
 
   /** {@link add} and {@link spill}, for a caller that may block. */
@@ -92,7 +78,7 @@ export class KeySorter<Item extends Keyed> {
 
   /** If the file cannot be created or written, as in a read-only container, these and all later records stay in memory. */
   *spill(): Steps<void> {
-    const run = yield* this.#write(this.#readTable());
+    const run = yield* this.#write(this.#table.records());
     if (run === undefined) return;
     this.#runs.push(run);
     this.#table.clear();
@@ -106,19 +92,22 @@ export class KeySorter<Item extends Keyed> {
       const merged: Run[] = [];
       for (let at = 0; at < this.#runs.length; at += runsPerMerge) {
         const group = this.#runs.slice(at, at + runsPerMerge);
-        const run = yield* this.#write(this.#merge(group));
+        const run = yield* this.#write(this.#encode(this.#merge(group)));
         merged.push(...(run === undefined ? group : [run]));
       }
       this.#runs = merged;
     }
-    return this.#runs.length === 0 ? this.#readTable() : this.#mergeTwo(this.#merge(this.#runs), this.#readTable());
+    const newest = this.#table.items();
+    return this.#runs.length === 0 ? newest : this.#mergeTwo(this.#merge(this.#runs), newest);
   }
 
   /** Frees the file's space, and keeps all later records in memory too. It ends a running iteration. */
   moveToMemory(): void {
     if (this.#file === undefined) return;
     this.#hasFileFailed = true;
-    for (const item of runToCompletion(this.sorted())) this.#table.set(item.key, item);
+    const all = new RecordTable(this.#format);
+    for (const item of runToCompletion(this.sorted())) all.add(item);
+    this.#table = all;
     this.#runs = [];
     this.close();
   }
@@ -133,8 +122,13 @@ export class KeySorter<Item extends Keyed> {
     return this.#format.combine?.(older, newer) ?? newer;
   }
 
-  *#readTable(): Sorted<Item> {
-    for (const key of [...this.#table.keys()].sort()) yield this.#table.get(key)!;
+  *#encode(items: Sorted<Item>): Generator<Uint8Array> {
+    const table = new RecordTable(this.#format);
+    for (const item of items) {
+      table.add(item);
+      yield* table.records();
+      table.clear();
+    }
   }
 
   #merge(runs: readonly Run[]): Sorted<Item> {
@@ -161,24 +155,21 @@ export class KeySorter<Item extends Keyed> {
   }
 
   /** @returns undefined if the file has failed. */
-  *#write(items: Sorted<Item>): Steps<Run | undefined> {
-    const headerBytes = lengthBytes + this.#format.bytes;
+  *#write(records: Iterable<Uint8Array>): Steps<Run | undefined> {
     const start = this.#fileBytes;
     let buffer = Buffer.allocUnsafe(bufferBytes);
     let used = 0;
-    let records = 0;
-    for (const item of items) {
-      const size = headerBytes + item.key.length;
+    let count = 0;
+    for (const record of records) {
+      const size = record.length;
       if (used + size > buffer.length) {
         if (!this.#append(buffer.subarray(0, used))) return undefined;
         used = 0;
         if (size > buffer.length) buffer = Buffer.allocUnsafe(size);
       }
-      buffer.writeUInt32LE(item.key.length, used);
-      this.#format.write(item, buffer, used + lengthBytes);
-      buffer.write(item.key, used + headerBytes, "latin1");
+      buffer.set(record, used);
       used += size;
-      if (++records % recordsPerStep === 0) yield;
+      if (++count % recordsPerStep === 0) yield;
     }
     return this.#append(buffer.subarray(0, used)) ? { start, end: this.#fileBytes } : undefined;
   }
