@@ -8,7 +8,7 @@
 import { randomFillSync } from "node:crypto";
 import { hashKey } from "../../base/key-hash.ts";
 import { DiskError, type DiskFile } from "../../platform/disk.ts";
-import { buckets } from "../../storage/backend/bucket.ts";
+import { buckets, type PairVisitor } from "../../storage/backend/bucket.ts";
 import { decodeRowKey } from "../../storage/backend/row-key.ts";
 import type { Tx } from "../../storage/bbolt/tx.ts";
 import { decodeKeyValue } from "../../wire/hot/key-value.ts";
@@ -43,8 +43,15 @@ export class RowSet {
   }
 }
 
+interface LiveRowsOptions {
+  readonly tableKeys?: number;
+  /** Receives each row up to the revision once, in order. */
+  readonly onRow?: PairVisitor;
+}
+
 /** The newest row at or before `revision` of every key, unless that row is a tombstone. */
-export function liveRows(tx: Tx, revision: number, createFile: TemporaryFiles, tableKeys = tableKeysDefault): RowSet {
+export function liveRows(tx: Tx, revision: number, createFile: TemporaryFiles, options: LiveRowsOptions = {}): RowSet {
+  const { tableKeys = tableKeysDefault, onRow } = options;
   const capacity = Math.min(tableKeys, Math.ceil(tx.size / rowBytesMin));
   const table = new FingerprintTable(capacity);
   const scan = rowScanner(tx, revision);
@@ -69,7 +76,7 @@ export function liveRows(tx: Tx, revision: number, createFile: TemporaryFiles, t
       count++;
       isComplete &&= table.set(words, at) || (spill() && table.set(words, at));
       return true;
-    });
+    }, onRow);
     const live = new RowSet(count);
     if (isComplete && overflow === undefined) addLive(table, live);
     else if (isComplete && spill()) for (const partition of overflow!.partitions()) collect(partition, table, live);
@@ -81,14 +88,15 @@ export function liveRows(tx: Tx, revision: number, createFile: TemporaryFiles, t
 }
 
 /** Every scan yields the same records, one for each row. */
-function rowScanner(tx: Tx, revision: number): (visit: RecordVisitor) => void {
+function rowScanner(tx: Tx, revision: number): (visit: RecordVisitor, onRow?: PairVisitor) => void {
   const seeds = randomFillSync(new Int32Array(6));
   const record = new Uint32Array(recordWords);
-  return (visit) => {
+  return (visit, onRow) => {
     let row = 0;
     scanBucket(tx, buckets.key.bytes, (rowKey, value) => {
       const { main, tombstone } = decodeRowKey(rowKey);
       if (main > revision) return false;
+      onRow?.(rowKey, value);
       const { key } = decodeKeyValue(value);
       for (let word = 0; word < 3; word++) record[word] = hashKey(key, seeds[2 * word], seeds[2 * word + 1]);
       record[3] = tombstone ? deleted : firstRow + row;

@@ -1,5 +1,7 @@
 /** Computes the result of `etcdutl snapshot status`. */
+import { equalBytes } from "../../base/bytes.ts";
 import { updateCrc32c } from "../../base/crc32c.ts";
+import { buckets } from "../../storage/backend/bucket.ts";
 import { checkDatabase } from "../../storage/bbolt/check.ts";
 import type { BoltDb } from "../../storage/bbolt/db.ts";
 import type { Tx } from "../../storage/bbolt/tx.ts";
@@ -36,11 +38,12 @@ function statusOf(tx: Tx, createFile: TemporaryFiles): SnapshotStatus {
     hash = updateCrc32c(updateCrc32c(hash, key), value);
     return true;
   };
+  const revision = newestRevision(tx);
+  let totalKey = 0;
   for (const name of bucketNames(tx)) {
     hash = updateCrc32c(hash, name);
-    scanBucket(tx, name, add);
+    if (equalBytes(name, buckets.key.bytes)) totalKey = liveRows(tx, Infinity, createFile, { onRow: add }).size;
+    else scanBucket(tx, name, add);
   }
-  const revision = newestRevision(tx);
-  const totalKey = liveRows(tx, revision, createFile).size;
   return { hash, revision, totalKey, totalSize: tx.size, version: storageVersion(tx) };
 }
