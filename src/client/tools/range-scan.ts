@@ -11,24 +11,27 @@ import type { RangeRequest, RangeResponse } from "../../wire/gen/etcdserverpb/rp
 import type { KeyValue } from "../../wire/gen/mvccpb/kv.ts";
 import { ClientError } from "../client-error.ts";
 import type { Fields } from "../message-stream.ts";
+import type { Pairs } from "./encoded-range.ts";
 
 /** The rest of a range is cut into windows only if it exceeds both limits. */
 const uncutPagesMax = 4;
 const uncutKeysMax = 1_000;
 
-export type RangePage = Pick<RangeResponse, "kvs" | "more" | "count">;
+type Decoded = readonly KeyValue[];
 
-export interface RangeScan {
+export type RangePage<Kvs = Decoded> = Pick<RangeResponse, "more" | "count"> & { readonly kvs: Kvs };
+
+export interface RangeScan<Kvs = Decoded> {
   /** Sends one Range request. */
-  readonly read: (request: Pick<RangeRequest, "key" | "rangeEnd" | "limit">) => Promise<RangePage>;
+  readonly read: (request: Pick<RangeRequest, "key" | "rangeEnd" | "limit">) => Promise<RangePage<Kvs>>;
   readonly pageKeys: number;
   /** The prefix that the key shares with its folder, if any. When a page ends in a folder, the scan skips the folder's other keys. */
   readonly folderOf?: (key: Uint8Array) => Uint8Array | undefined;
 }
 
-export interface ScannedPage {
+export interface ScannedPage<Kvs = Decoded> {
   /** Never empty. */
-  readonly kvs: readonly KeyValue[];
+  readonly kvs: Kvs | Decoded;
   /** The number of further keys in the last key's folder. Exact if all pages are read at one revision. */
   readonly skipped: number;
 }
@@ -39,15 +42,15 @@ export interface ScannedPage {
  * @param firstPage - if the caller has it already.
  * @returns the number of keys in the range.
  */
-export async function* scanRange(
-  scan: RangeScan,
+export async function* scanRange<Kvs extends Pairs>(
+  scan: RangeScan<Kvs>,
   key: Uint8Array,
   rangeEnd: Uint8Array,
-  firstPage?: RangePage,
-): AsyncGenerator<ScannedPage, number> {
+  firstPage?: RangePage<Kvs>,
+): AsyncGenerator<ScannedPage<Kvs>, number> {
   const { pageKeys, folderOf } = scan;
   const uncutKeys = Math.max(uncutKeysMax, uncutPagesMax * pageKeys);
-  const read = async (start: Uint8Array, limit = pageKeys): Promise<RangePage> =>
+  const read = async (start: Uint8Array, limit = pageKeys): Promise<RangePage<Kvs | Decoded>> =>
     isBefore(start, rangeEnd)
       ? scan.read({ key: start, rangeEnd, limit: BigInt(limit) })
       : { kvs: [], more: false, count: 0n };
@@ -73,21 +76,21 @@ export async function* scanRange(
     return start;
   }
 
-  let page = firstPage ?? (await scan.read({ key, rangeEnd, limit: BigInt(pageKeys) }));
+  let page: RangePage<Kvs | Decoded> = firstPage ?? (await scan.read({ key, rangeEnd, limit: BigInt(pageKeys) }));
   const total = Number(page.count);
   while (page.more) {
     const { kvs } = page;
-    const last = kvs[kvs.length - 1].key;
+    const [first, last] = [kvs.at(0)!.key, kvs.at(-1)!.key];
     const unread = Number(page.count) - kvs.length;
     const folder = folderOf?.(last);
     if (folder === undefined) {
       yield { kvs, skipped: 0 };
-      page = await read(yield* scanWindows(kvs[0].key, Buffer.concat([last, Uint8Array.of(0)]), unread));
+      page = await read(yield* scanWindows(first, Buffer.concat([last, Uint8Array.of(0)]), unread));
     } else {
       page = await read(prefixEnd(folder));
       const remaining = Number(page.count);
       yield { kvs, skipped: Math.max(0, unread - remaining) };
-      if (remaining > uncutKeys) page = await read(yield* scanWindows(kvs[0].key, page.kvs[0].key, remaining));
+      if (remaining > uncutKeys) page = await read(yield* scanWindows(first, page.kvs.at(0)!.key, remaining));
     }
   }
   if (page.kvs.length > 0) yield { kvs: page.kvs, skipped: 0 };

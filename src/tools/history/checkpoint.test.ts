@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { historyFile, type Write } from "../../../test/support/history-file.ts";
 import { limitedFiles } from "../../../test/support/limited-files.ts";
+import { equalBytes } from "../../base/bytes.ts";
 import { KeyValue } from "../../wire/gen/mvccpb/kv.ts";
 import { leadsTo, readCheckpoint } from "./checkpoint.ts";
 import { FileHistory } from "./file-history.ts";
@@ -43,4 +44,14 @@ test.each<[string, Write[], Write[], boolean]>([
   for (let round = 0; round < 2; round++) expect(await leadsTo(backup, checkpoint)).toBe(isExpected);
   checkpoint.keys.close();
   expect(files.counts.open).toBe(0);
+});
+
+test("located keys have the values that a search finds, whichever revision wrote the first of them", async () => {
+  const history = new FileHistory((await historyFile(base)).tx, { createFile: limitedFiles().create() });
+  const all = await Array.fromAsync(history.read(allKeys, 250n));
+  for (const { modRevision: first } of all) {
+    const located = all.filter(({ modRevision }) => modRevision >= first && (modRevision - first) % 3n === 0n);
+    const filter = (key: Uint8Array): boolean => located.some((kv) => equalBytes(kv.key, key));
+    expect(await Array.fromAsync(history.read(allKeys, 250n, { filter, located }))).toEqual(located);
+  }
 });

@@ -3,7 +3,7 @@
  * the same revisions again. The keys can: each states when it was created and last written.
  */
 import { createHash } from "node:crypto";
-import { asBuffer } from "../../base/bytes.ts";
+import { compareBytes, latin1Of } from "../../base/bytes.ts";
 import { runToCompletion } from "../../base/steps.ts";
 import { TopList } from "../../mvcc/usage/top-keys.ts";
 import { type Keyed, KeySorter, type RecordFormat, type SortSpace } from "../../offline/inspect/key-sorter.ts";
@@ -42,8 +42,6 @@ const entryFormat: RecordFormat<Entry> = {
 /** Histories differ in their last revisions first, so only the values of the most recently written keys are read. */
 const valuesMax = 200;
 
-const textOf = (key: Uint8Array): string => asBuffer(key).toString("latin1");
-
 /** @param writtenBy - the last revision of the backup that will be compared, if it is known. */
 export async function readCheckpoint(
   history: History,
@@ -53,22 +51,22 @@ export async function readCheckpoint(
   writtenBy = revision,
 ): Promise<Checkpoint> {
   const keys = new KeySorter(entryFormat, space);
-  const recent = new TopList<string>(valuesMax);
+  const recent = new TopList<Entry>(valuesMax);
   let firstCreated: bigint | undefined;
   try {
     for await (const kv of history.read(range, revision, { keysOnly: true })) {
       const { createRevision, modRevision, version } = kv;
-      const key = textOf(kv.key);
-      keys.addBlocking({ key, createRevision, modRevision, version });
+      const entry = { key: latin1Of(kv.key), createRevision, modRevision, version };
+      keys.addBlocking(entry);
       if (createRevision < (firstCreated ?? Infinity)) firstCreated = createRevision;
-      if (modRevision <= writtenBy) recent.offer(key, Number(modRevision));
+      if (modRevision <= writtenBy) recent.offer(entry, Number(modRevision));
     }
     return {
       revision,
       range,
       keys,
       firstCreated,
-      digests: await readDigests(history, range, revision, new Set(recent.items)),
+      digests: await readDigests(history, range, revision, recent.items),
     };
   } catch (error) {
     keys.close();
@@ -91,16 +89,16 @@ export async function leadsTo(backup: History, checkpoint: Checkpoint): Promise<
       if (entry === undefined || entry.createRevision <= revision) return entry;
     }
   };
-  const unchanged = new Set<string>();
+  const unchanged: Entry[] = [];
   let later = nextEvidence();
   for await (const kv of backup.read(range, revision, { keysOnly: true })) {
-    const key = textOf(kv.key);
+    const key = latin1Of(kv.key);
     if (later === undefined || key < later.key) {
       if (revision === checkpoint.revision) return false;
       continue;
     }
     if (key !== later.key || !precedes(kv, later, revision)) return false;
-    if (later.modRevision <= revision && digests.has(key)) unchanged.add(key);
+    if (later.modRevision <= revision && digests.has(key)) unchanged.push(later);
     later = nextEvidence();
   }
   if (later !== undefined) return false;
@@ -118,10 +116,17 @@ async function readDigests(
   history: History,
   range: KeyRange,
   revision: bigint,
-  keys: ReadonlySet<string>,
+  entries: readonly Entry[],
 ): Promise<Map<string, string>> {
+  const keys = new Set(entries.map(({ key }) => key));
+  const located = entries
+    .map(({ key, modRevision }) => ({ key: Buffer.from(key, "latin1"), modRevision }))
+    .sort((a, b) => compareBytes(a.key, b.key));
   const digests = new Map<string, string>();
-  for await (const { key, value } of history.read(range, revision, { filter: (each) => keys.has(textOf(each)) }))
-    digests.set(textOf(key), createHash("sha256").update(value).digest("base64"));
+  for await (const { key, value } of history.read(range, revision, {
+    filter: (each) => keys.has(latin1Of(each)),
+    located,
+  }))
+    digests.set(latin1Of(key), createHash("sha256").update(value).digest("base64"));
   return digests;
 }

@@ -1,7 +1,9 @@
 /** The MVCC history of a running cluster. Uses only Range and Watch, so it also works against upstream etcd. */
+import { emptyBytes } from "../../base/bytes.ts";
 import type { Client } from "../../client/tools/client.ts";
 import { ClientError, isClientError } from "../../client/client-error.ts";
 import { methods } from "../../client/methods.ts";
+import { fetchRange, type Pairs } from "../../client/tools/encoded-range.ts";
 import { type RangeScan, scanRange } from "../../client/tools/range-scan.ts";
 import { Watches } from "../../client/tools/watches.ts";
 import type { Timer } from "../../platform/clock.ts";
@@ -57,9 +59,22 @@ export class ClusterHistory implements History {
     return new ClusterHistory(client, timeoutMs, header, compactRevision);
   }
 
-  async *read(range: KeyRange, revision: bigint, options: ReadOptions = {}): AsyncIterable<KeyValue> {
+  read(range: KeyRange, revision: bigint, options: ReadOptions = {}): AsyncIterable<KeyValue> {
     const { filter, keysOnly = false, keysWanted } = options;
-    if (filter === undefined) return yield* this.#pages(range, revision, keysOnly, keysWanted);
+    if (filter === undefined) return this.#pages(range, revision, keysOnly, keysWanted);
+    return this.#select(range, revision, filter, options);
+  }
+
+  async *#select(
+    range: KeyRange,
+    revision: bigint,
+    filter: (key: Uint8Array) => boolean,
+    { keysOnly = false, located }: ReadOptions,
+  ): AsyncIterable<KeyValue> {
+    if (located !== undefined) {
+      for (const { key } of located) yield* this.#pages({ key, rangeEnd: emptyBytes }, revision, keysOnly);
+      return;
+    }
     // Lists the keys, and reads the values of each run of selected keys as one range.
     let runStart: Uint8Array | undefined;
     for await (const kv of this.#pages(range, revision, true)) {
@@ -80,12 +95,11 @@ export class ClusterHistory implements History {
     keysOnly: boolean,
     keysWanted = Infinity,
   ): AsyncIterable<KeyValue> {
-    const scan: RangeScan = {
-      read: (request) =>
-        this.#client.call(methods.range, { ...request, revision, keysOnly }, { timeoutMs: this.#timeoutMs }),
+    const scan: RangeScan<Pairs> = {
+      read: (request) => fetchRange(this.#client, { ...request, revision, keysOnly }, { timeoutMs: this.#timeoutMs }),
       pageKeys: Math.min(keysOnly ? keysPerPage : valuesPerPage, keysWanted),
     };
-    for await (const { kvs } of scanRange(scan, key, rangeEnd)) yield* kvs;
+    for await (const { kvs } of scanRange(scan, key, rangeEnd)) for (const kv of kvs) yield kv;
   }
 
   /** Upstream etcd decodes the history of all keys from `after` to its current revision for this, and applies no write meanwhile. */

@@ -55,10 +55,12 @@ export class FileHistory implements History {
     this.newest = newestMax !== undefined && newestMax < newest ? newestMax : newest;
   }
 
-  async *read(range: KeyRange, revision: bigint, { filter, keysOnly }: ReadOptions = {}): AsyncIterable<KeyValue> {
+  async *read(range: KeyRange, revision: bigint, options: ReadOptions = {}): AsyncIterable<KeyValue> {
+    const { filter, keysOnly, located } = options;
+    const after = located?.reduce((min, { modRevision }) => (modRevision <= min ? modRevision - 1n : min), revision);
     const rows = new KeySorter(keyRowFormat, this.#space);
     try {
-      this.#scan(range, 0n, revision, (pair, { main, sub, tombstone }) => {
+      this.#scan(range, after ?? 0n, revision, (pair, { main, sub, tombstone }) => {
         if (filter?.(pair.key) === false) return;
         const { createRevision, modRevision, version, lease } = pair;
         const key = asBuffer(pair.key).toString("latin1");

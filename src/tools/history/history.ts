@@ -27,6 +27,8 @@ export interface ReadOptions {
   readonly keysOnly?: boolean;
   /** The caller stops after this many keys, so no more need to be fetched. */
   readonly keysWanted?: number;
+  /** Every key that `filter` selects, in key order, as an earlier read at this revision returned it. It saves a search for them. */
+  readonly located?: readonly Pick<KeyValue, "key" | "modRevision">[];
 }
 
 export interface History {
