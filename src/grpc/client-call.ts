@@ -39,6 +39,7 @@ export interface ClientCallEvents {
 export class ClientCall extends Http2Stream implements MessageSink {
   /** The peer has reset the stream with REFUSED_STREAM. */
   isRefused = false;
+  readonly trustsLength = true;
   readonly #events: ClientCallEvents;
   readonly #reader: MessageReader;
   readonly #maxReceiveBytes: number;

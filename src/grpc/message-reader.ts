@@ -22,6 +22,8 @@ export interface MessageSink {
   receiveMessage(message: Uint8Array, flag: number, isOwned?: boolean): boolean;
   /** Whether the memory of an incomplete message is reserved. Asked for each chunk until it is. */
   mayAllocate?(length: number): boolean;
+  /** The sender is a server that this process chose. Once a message is large, its declared length is allocated. */
+  readonly trustsLength?: boolean;
   /** The declared length exceeds the limit; reading stops. */
   messageTooLarge(length: number): void;
 }
@@ -123,7 +125,9 @@ export class MessageReader {
       if (needed === this.#length || sink.mayAllocate(this.#length)) this.#allocateWhole();
       else (this.#chunks ??= []).push(copyBytes(chunk));
     } else if (this.#buffer.length < needed) {
-      const grown = acquireBuffer(needed, Math.min(this.#length, Math.max(needed * 2, firstBufferBytes)));
+      const isWhole = sink.trustsLength === true && needed > spareBytesMax;
+      const size = isWhole ? this.#length : Math.min(this.#length, Math.max(needed * 2, firstBufferBytes));
+      const grown = acquireBuffer(needed, size);
       grown.set(this.#buffer.subarray(0, this.#bytesRead));
       this.#buffer = grown;
     }

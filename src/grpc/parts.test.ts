@@ -53,6 +53,29 @@ test("a declared length alone allocates little, and a length above the limit is 
   expect(sizes).toEqual([0xffff_ffff]);
 });
 
+test("a trusted length is allocated once the message is large, and only within the limit", () => {
+  const [size, chunk] = [8 << 20, 1 << 16];
+  const framed = Buffer.concat([Uint8Array.of(0, 0, size >> 16, 0, 0), Buffer.alloc(size, "0123456")]);
+  const received: Uint8Array[] = [];
+  const sink = {
+    trustsLength: true,
+    receiveMessage: (payload: Uint8Array) => received.push(payload) > 0,
+    messageTooLarge: () => undefined,
+  };
+  const reader = new MessageReader(size);
+  const held = new Set<number>();
+  for (let at = 0; at < framed.length; at += chunk) {
+    reader.push(framed, at, Math.min(at + chunk, framed.length), sink);
+    held.add(reader.heldBytes);
+  }
+  expect([...held][0]).toBeLessThan(1 << 20);
+  expect([...held].filter((bytes) => bytes > 1 << 20)).toEqual([size]);
+  expect(received.map((payload) => framed.subarray(5).equals(payload))).toEqual([true]);
+  const limited = new MessageReader(size - 1);
+  limited.push(framed, 0, 1 << 20, sink);
+  expect(limited.heldBytes).toBe(0);
+});
+
 test("a message that arrives byte by byte holds at most twice the bytes received", () => {
   const size = fullOr(2 << 20, 1 << 18);
   const reader = new MessageReader(size);
