@@ -183,22 +183,12 @@ test.each(["base", "segment"])("a running member stores no %s once an encrypted 
   const uploadedMs = Date.now();
   // Until then, the member knows without a listing that its own upload is the newest.
   await eventually("another member could have taken over", () => Date.now() > uploadedMs + 1_100);
-  expect(await writers["a follower"]("encrypted")).toBe(true);
+  await writers["backup save"]("encrypted");
   const before = files();
   if (kind === "base") await expect(backup.takeBase()).rejects.toThrow(refusal);
   await put(member, "secret", secret);
   await eventually("the member has left its timeline", () => backup.isUnencryptedRefused && !backup.isUploader);
   expect(files()).toEqual(before);
-});
-
-test("an encrypted snapshot stops neither a plain continuous backup nor that of the restored cluster", async () => {
-  await continuous("plain");
-  await writers["backup save"]("encrypted");
-  const dataDir = await scenario.restore("--timeline=1");
-  expect(await continuous("plain")).toBe(true);
-  await writers["backup save"]("encrypted");
-  expect(await continuous("plain", dataDir)).toBe(true);
-  expect(await writers["backup save"]("plain")).toBe(false);
 });
 
 test("a schedule is refused by an encrypted bucket, and credentials that can only write keep working", async () => {

@@ -67,7 +67,7 @@ test.each<[string, (string | string[])[], string]>([
   ["an encrypted timeline that outlasts a later one", [segment(age, 1, 9), base(plain, 2, 2)], "snapshot new first"],
   ["a plain snapshot after an encrypted timeline", [base(age, 1, 1), snapshot(plain, 5)], "new first"],
   ["a plain timeline after an encrypted snapshot", [snapshot(age, 1), base(plain, 1, 5)], "snapshot"],
-  ["an encrypted snapshot after a plain timeline", [base(plain, 1, 1), snapshot(age, 5)], "snapshot"],
+  ["an encrypted snapshot after a plain timeline", [base(plain, 1, 1), snapshot(age, 5)], "snapshot new first"],
 ])("the plain writes that are refused in a repository with %s", async (_, keys, expected) => {
   const refused = [];
   for (const [name, write] of Object.entries(writes)) {

@@ -36,8 +36,7 @@ type End = Pick<BackupName, "timeMs" | "isEncrypted">;
 
 /**
  * The last snapshot or timeline counts for a writer of that kind even if other data is newer, so that one plain snapshot does not
- * end the encryption of the timelines. Snapshots never stop a continuous backup that is already plain, which would lose writes and
- * hide nothing. Credentials that cannot list have no evidence, and may write snapshots.
+ * end the encryption of the timelines. Credentials that cannot list have no evidence, and may write snapshots.
  *
  * @throws {PlainDataError} @throws {StoreError} if the answer is unknown for now.
  */
@@ -46,10 +45,9 @@ export async function requirePlainRepository(
   write: PlainWrite,
   signal?: AbortSignal,
 ): Promise<void> {
+  const snapshot = await lastSnapshot(store, signal).catch(unlessPermanent);
   const reading = timelineEnds(store, write.kind === "timeline" ? write : {}, signal);
   const timelines = (await (write.kind === "snapshot" ? reading.catch(unlessPermanent) : reading)) ?? [];
-  const isContinued = write.kind === "timeline" && timelines.length > 0;
-  const snapshot = isContinued ? undefined : await lastSnapshot(store, signal).catch(unlessPermanent);
   const own = write.kind === "snapshot" ? (snapshot ?? timelines.at(0)) : timelines.at(0);
   const ends = [...timelines, ...(snapshot === undefined ? [] : [snapshot])];
   const plainMs = Math.max(...ends.filter(({ isEncrypted }) => !isEncrypted).map(({ timeMs }) => timeMs));
