@@ -11,29 +11,29 @@ Metrics whose names do not start with \`quorate_\` have the names, types and lab
 exist so that dashboards written for etcd keep working; do not alert on them. See [Monitoring](../operations/monitoring.md).`;
 
 /** A metric belongs to the first group that matches its name. */
-const groups: readonly (readonly [title: string, pattern: RegExp, introduction?: string])[] = [
+const groups: readonly (readonly [title: string, pattern: RegExp])[] = [
   ["quorate only", /^quorate_/],
   ["Server", /^etcd_(server|cluster)_/],
   ["Storage", /^etcd_(disk|mvcc|snap)_/],
   ["Network and gRPC", /^(etcd_network|grpc)_/],
   ["Debugging", /^etcd_debugging_/],
-  ["gRPC proxy", /^etcd_grpc_proxy_/, "`etcd grpc-proxy` reports these. On a member they are 0."],
-  ["Go runtime", /^go_/, "The approximations come from the statistics of V8."],
+  ["gRPC proxy", /^etcd_grpc_proxy_/],
+  ["Go runtime", /^go_/],
   ["Process", /^/],
 ];
 
-/** They measure parts of etcd or Go that a member lacks, so the page only names them. */
-const alwaysZero =
-  /^(etcd_debugging_(store_|mvcc_pending_events_total$)|go_memstats_(buck_hash|gc_sys|heap_objects|heap_released|mcache|mspan|stack|frees|mallocs))/;
-
 /** The first match applies. */
 const notes: readonly (readonly [pattern: RegExp, note: string])[] = [
+  [/^etcd_debugging_store_/, "**Constant** 0: there is no v2 store."],
+  [/^etcd_grpc_proxy_/, "**Constant** 0 on a member; `etcd grpc-proxy` reports actual values."],
+  [/^etcd_debugging_mvcc_pending_events_total$/, "**Constant** 0."],
   [/_commit_rebalance_duration_/, "**Constant**: empty, because rebalancing is part of the spill phase."],
   [/^(go_info|etcd_server_go_version)$/, "The label holds the Node.js version."],
   [/^go_goroutines$/, "**Constant** 1."],
   [/^go_threads$/, "**Constant** 5."],
   [/^go_gc_gogc_percent$/, "**Constant** -1."],
-  [/^go_(gc|memstats)_/, "**Approximated**."],
+  [/^go_memstats_(buck_hash|gc_sys|heap_objects|heap_released|mcache|mspan|stack|frees|mallocs)/, "**Constant** 0."],
+  [/^go_(gc|memstats)_/, "**Approximated** from the statistics of V8."],
   [/^process_network_/, "Counts the whole network namespace. Linux only."],
   [/^(process_virtual_memory_|process_.*_fds$|os_fd_)/, "Linux only."],
   [/^grpc_server_handling_seconds$/, "Requires `--metrics=extensive`."],
@@ -60,14 +60,7 @@ export function metricsPage(): string {
     .toSorted((a, b) => (a.name < b.name ? -1 : 1));
   const tables = groups.flatMap((group) => {
     const members = metrics.filter(({ name }) => groups.find(([, pattern]) => pattern.test(name)) === group);
-    const rows = members.filter(({ name }) => !alwaysZero.test(name)).map(metricRow);
-    const zeros = members.flatMap(({ name }) => (alwaysZero.test(name) ? code(name) : []));
-    return [
-      `## ${group[0]}`,
-      ...(group[2] === undefined ? [] : [group[2]]),
-      table(["Name", "Type", "Labels", "Description"], rows),
-      ...(zeros.length === 0 ? [] : [`**Constant** 0: ${zeros.join(", ")}.`]),
-    ];
+    return [`## ${group[0]}`, table(["Name", "Type", "Labels", "Description"], members.map(metricRow))];
   });
   return page("Metrics", "src/http-api/metrics", [introduction, ...tables]);
 }
