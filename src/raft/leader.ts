@@ -16,6 +16,7 @@ import {
   maybeSendAppend,
   repeatProbe,
   sendAppend,
+  sendHeartbeat,
   sendTimeoutNow,
 } from "./replication.ts";
 
@@ -159,8 +160,12 @@ function readIndex(raft: Raft, message: Message): void {
 }
 
 function confirmRead(raft: Raft, message: Message): void {
-  if (raft.config.readOnly === "leaseBased" || raft.tracker.isSoleVoter(raft.id) || isConfirmedByPair(raft, message)) {
+  if (raft.config.readOnly === "leaseBased" || raft.tracker.isSoleVoter(raft.id)) {
     respondToRead(raft, message, raft.log.committed);
+    return;
+  }
+  if (raft.config.pairConfirmsReads && raft.tracker.isQuorumPair(raft.id, message.from)) {
+    confirmWithFollower(raft, message);
     return;
   }
   const context = contextOf(message);
@@ -174,11 +179,13 @@ function confirmRead(raft: Raft, message: Message): void {
 
 /**
  * A follower ignores a response from an earlier term. So if it accepts this one, neither it nor this leader had voted in a
- * later term when the read began, which is all that heartbeats would prove. A follower that is being probed still gets them,
- * because its response resumes the replication that the read waits for.
+ * later term when the read began, which is all that a round of heartbeats would prove.
  */
-function isConfirmedByPair({ config, id, tracker }: Raft, { from }: Message): boolean {
-  return config.pairConfirmsReads && tracker.isQuorumPair(id, from) && tracker.get(from)?.state === "replicate";
+function confirmWithFollower(raft: Raft, message: Message): void {
+  const member = raft.tracker.get(message.from)!;
+  // The read also waits for the commit index. A heartbeat carries it past queued appends, and its response resumes probing.
+  if (member.state !== "replicate" || member.match < raft.log.lastIndex()) sendHeartbeat(raft, member);
+  respondToRead(raft, message, raft.log.committed);
 }
 
 function warnReadDropped(raft: Raft, message: Message): void {

@@ -114,6 +114,29 @@ test("a follower that acknowledges a repeated probe's entries is sent the commit
   expect(respond(3n, MessageType.AppResp, 6)).toMatchObject([{ to: 3n, index: 6, commit: 6 }]);
 });
 
+test("a follower's read is confirmed at once, and a follower that lags also gets the commit index in a heartbeat", () => {
+  const storage = storageWith([1n, 2n, 3n]);
+  const node = new RawNode(configWith(storage, { pairConfirmsReads: true }));
+  const receive = (from: bigint, type: MessageType, fields: Partial<Message> = {}): Message[] => {
+    node.step({ ...createMessage(type, 1n), from, term: node.term, ...fields });
+    return drain(node, storage).flatMap((ready) => ready.messages);
+  };
+  const read = (from: bigint): Message[] =>
+    receive(from, MessageType.ReadIndex, { entries: [{ type: EntryType.Normal, term: 0, index: 0, data: text("r") }] });
+  const [heartbeat, response] = [{ type: MessageType.Heartbeat }, { type: MessageType.ReadIndexResp, index: 6 }];
+  node.campaign();
+  drain(node, storage);
+  receive(2n, MessageType.VoteResp);
+  receive(2n, MessageType.AppResp, { index: 6 });
+  expect(read(2n)).toMatchObject([response]);
+  expect(read(3n)).toMatchObject([{ ...heartbeat, to: 3n }, response]);
+  node.propose(text("a"));
+  drain(node, storage);
+  expect(read(2n)).toMatchObject([{ ...heartbeat, to: 2n, commit: 6 }, response]);
+  // The leader's own request, which a former leader has forwarded back.
+  expect(read(1n)).toMatchObject([heartbeat, heartbeat]);
+});
+
 test("a single voter confirms a read only after it has committed an entry of its term", () => {
   const storage = storageWith([1n]);
   // Acknowledged before a crash that lost the commit index.

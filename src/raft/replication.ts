@@ -96,14 +96,17 @@ export function broadcastHeartbeat(raft: Raft): void {
 
 export function broadcastHeartbeatFor(raft: Raft, context: Uint8Array): void {
   for (const member of raft.tracker.ordered) {
-    if (member.id === raft.id) continue;
-    const message = createMessage(MessageType.Heartbeat, member.id);
-    // Never exceed the match index: later entries in the follower's log may differ from the leader's.
-    message.commit = Math.min(member.match, raft.log.committed);
-    message.context = context.length === 0 ? emptyBytes : context;
-    raft.send(message);
-    member.sentCommit(message.commit);
+    if (member.id !== raft.id) sendHeartbeat(raft, member, context);
   }
+}
+
+export function sendHeartbeat(raft: Raft, member: Progress, context: Uint8Array = emptyBytes): void {
+  const message = createMessage(MessageType.Heartbeat, member.id);
+  // Never exceed the match index: later entries in the follower's log may differ from the leader's.
+  message.commit = Math.min(member.match, raft.log.committed);
+  message.context = context.length === 0 ? emptyBytes : context;
+  raft.send(message);
+  member.sentCommit(message.commit);
 }
 
 export function sendTimeoutNow(raft: Raft, to: bigint): void {
