@@ -1,6 +1,8 @@
 /** The console's API against a real member. test/console drives the page in a browser. */
+import { createCipheriv } from "node:crypto";
+import { writeFile } from "node:fs/promises";
 import * as fc from "fast-check";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import type { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import type { Entry, Listing, ListRequest } from "../../src/tools/console/api.ts";
@@ -142,7 +144,8 @@ test("a write to /registry, or to a Kubernetes object elsewhere, needs a second 
 });
 
 const widget = (version: string, size: number): string =>
-  JSON.stringify({ apiVersion: `example.com/${version}`, kind: "Widget", size });
+  JSON.stringify({ apiVersion: `example.com/${version}`, kind: "Widget", metadata: { uid: "7" }, size });
+const setting = (version: string): string => JSON.stringify({ apiVersion: version, kind: "Setting" });
 
 test.each([
   ["k8s:enc:aescbc:v1:old:one", "k8s:enc:aescbc:v1:old:two", undefined],
@@ -151,7 +154,9 @@ test.each([
   ["k8s:enc:aescbc:v1:old:one", undefined, "quorate undelete"],
   [widget("v1", 1), widget("v1", 2), undefined],
   [widget("v1", 1), "overwritten", undefined],
-  [widget("v1", 1), undefined, undefined],
+  [widget("v1", 1), undefined, "quorate undelete"],
+  [setting("1"), setting("2"), undefined],
+  [setting("1"), undefined, undefined],
   [widget("v1beta1", 1), widget("v1", 2), "quorate revert"],
 ])("a version is restored only if the API server can read it: %s over %s", async (earlier, current, advice) => {
   const key = "/registry/restored/shop/a";
@@ -161,6 +166,29 @@ test.each([
   const write = served.call("write", { key, modRevision, type: "restore", fromRevision, isConfirmed: true });
   await (advice === undefined ? write : expect(write).rejects.toThrow(advice));
   expect(await get(client, key)).toBe(advice === undefined ? earlier : current);
+});
+
+test("with the encryption configuration, the API version of an encrypted value is checked too", async () => {
+  const [key, secret, nonce] = ["/registry/restored/shop/encrypted", Buffer.alloc(32, 7), Buffer.alloc(16)];
+  const store = async (version: string, size: number): Promise<number> => {
+    const cipher = createCipheriv("aes-256-cbc", secret, nonce);
+    const parts = [bytes("k8s:enc:aescbc:v1:a:"), nonce, cipher.update(widget(version, size)), cipher.final()];
+    const { header } = await client.call(methods.put, { key: bytes(key), value: Buffer.concat(parts) });
+    return Number(header?.revision);
+  };
+  const path = `${cluster.members[0].dataDir}-encryption.json`;
+  const providers = [{ aescbc: { keys: [{ name: "a", secret: secret.toString("base64") }] } }];
+  const resources = [{ resources: ["*.*"], providers }];
+  await writeFile(
+    path,
+    JSON.stringify({ apiVersion: "apiserver.config.k8s.io/v1", kind: "EncryptionConfiguration", resources }),
+  );
+  const decrypting = await ConsoleProcess.start(client.endpoints, ["--allow-writes", `--encryption-config=${path}`]);
+  onTestFinished(async () => void (await decrypting.stop()));
+  const [dropped, earlier, modRevision] = [await store("v1beta1", 1), await store("v1", 2), await store("v1", 3)];
+  const restore = { key, modRevision, type: "restore", isConfirmed: true } as const;
+  await expect(decrypting.call("write", { ...restore, fromRevision: dropped })).rejects.toThrow("quorate revert");
+  expect((await decrypting.call("write", { ...restore, fromRevision: earlier })).revision).toBeGreaterThan(modRevision);
 });
 
 test("saving an unchanged draft keeps every byte and the lease", async () => {

@@ -143,7 +143,9 @@ export function createHandlers(backend: Backend): Map<string, Handler> {
     ),
     write: writing(
       (p) => ({ request: writeRequest(p), isConfirmed: p.flag("isConfirmed") }),
-      async (reader, { request, isConfirmed }) => ({ revision: await applyWrite(reader, request, isConfirmed) }),
+      async (reader, { request, isConfirmed }) => ({
+        revision: await applyWrite(reader, request, isConfirmed, decryptor),
+      }),
     ),
   };
   return new Map(Object.entries(handlers));

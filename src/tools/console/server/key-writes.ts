@@ -1,7 +1,8 @@
 /** Edits, deletions and restores. Each is previewed as a diff, and applied only if the key's revision is unchanged. */
 import { hex16 } from "../../../base/hex.ts";
 import { methods } from "../../../client/methods.ts";
-import { encryptionOf } from "../../kubernetes/encryption-config.ts";
+import { type Decryptor, encryptionOf } from "../../kubernetes/encryption-config.ts";
+import { stringAt } from "../../kubernetes/json.ts";
 import { type StoredValue, type ViewOptions, viewValue } from "../../kubernetes/view.ts";
 import { Compare, Compare_CompareTarget, RequestOp, type TxnRequest } from "../../../wire/gen/etcdserverpb/rpc.ts";
 import type { KeyValue } from "../../../wire/gen/mvccpb/kv.ts";
@@ -20,15 +21,20 @@ interface Plan {
 }
 
 export async function previewWrite(reader: Reader, request: WriteRequest, options: ViewOptions): Promise<Preview> {
-  const plan = await planWrite(reader, request);
+  const plan = await planWrite(reader, request, options.decryptor);
   // The operator approves this diff, so it must not leave out a field that changes.
   const diff = diffOf(plan.before, plan.after, { ...options, showManagedFields: true });
   return { name: nameOf(request.key), diff, notes: plan.notes, isKubernetes: isKubernetes(request, plan) };
 }
 
 /** @returns the revision of the write. @throws {ApiError} `conflict` when the key has changed. */
-export async function applyWrite(reader: Reader, request: WriteRequest, isConfirmed: boolean): Promise<number> {
-  const plan = await planWrite(reader, request);
+export async function applyWrite(
+  reader: Reader,
+  request: WriteRequest,
+  isConfirmed: boolean,
+  decryptor: Decryptor | undefined,
+): Promise<number> {
+  const plan = await planWrite(reader, request, decryptor);
   if (isKubernetes(request, plan) && !isConfirmed) {
     throw new ApiError("invalid", "A write to Kubernetes' data needs a second confirmation.");
   }
@@ -42,7 +48,7 @@ export async function applyWrite(reader: Reader, request: WriteRequest, isConfir
   return Number(response.header?.revision);
 }
 
-async function planWrite(reader: Reader, change: WriteRequest): Promise<Plan> {
+async function planWrite(reader: Reader, change: WriteRequest, decryptor: Decryptor | undefined): Promise<Plan> {
   const { key, modRevision } = change;
   const before = (await reader.range({ key: toBytes(key) })).kvs.at(0);
   if (reader.isStale) throw new ApiError("unreachable", "The cluster has no quorum. Nothing was written.");
@@ -59,7 +65,7 @@ async function planWrite(reader: Reader, change: WriteRequest): Promise<Plan> {
       : await existingVersion(reader, key, change.fromRevision);
   const { lease, notes } = await chooseLease(reader, before?.lease ?? source.lease);
   const after = { key: toBytes(key), value: source.value, modRevision: BigInt(modRevision), lease };
-  if (change.type === "restore") checkStoredForm(before, after);
+  if (change.type === "restore") checkStoredForm(before, after, decryptor);
   if (before !== undefined && viewValue(before).format === "json" && viewValue(after).format !== "json") {
     notes.push("The current value is JSON, and the new value is not.");
   }
@@ -67,16 +73,27 @@ async function planWrite(reader: Reader, change: WriteRequest): Promise<Plan> {
 }
 
 /** One value under a retired encryption key or in a dropped version makes the API server fail every list of its resource. */
-function checkStoredForm(current: StoredValue | undefined, earlier: StoredValue): void {
+function checkStoredForm(
+  current: StoredValue | undefined,
+  earlier: StoredValue,
+  decryptor: Decryptor | undefined,
+): void {
   const sides = [current, earlier];
   const encryptions = new Set(sides.map((side) => JSON.stringify(side && encryptionOf(side.value))));
-  const versions = new Set(sides.flatMap((side) => (side && viewValue(side).apiVersion) ?? []));
-  if (encryptions.size === 1 && versions.size <= 1) return;
-  const [cause, command] =
+  const versions = new Set(sides.flatMap((side) => (side && storedVersionOf(side, decryptor)) ?? []));
+  if (encryptions.size === 1 && versions.size <= (current === undefined ? 0 : 1)) return;
+  throw new ApiError(
+    "invalid",
     current === undefined
-      ? ["This version is encrypted", "undelete"]
-      : ["This version has another encryption key or API version than the current one", "revert"];
-  throw new ApiError("invalid", `${cause}, so the API server may be unable to read it. Use quorate ${command}.`);
+      ? "The API server may be unable to read this deleted object. Use quorate undelete, which checks that."
+      : "This version has another encryption key or API version than the current one, so the API server may be unable to read it. Use quorate revert.",
+  );
+}
+
+/** Undefined unless an API server has stored the value, which gives every object a UID. */
+function storedVersionOf(stored: StoredValue, decryptor: Decryptor | undefined): string | undefined {
+  const { object, apiVersion } = viewValue(stored, { decryptor });
+  return stringAt(object, "metadata", "uid") === "" ? undefined : apiVersion;
 }
 
 async function chooseLease(reader: Reader, lease: bigint): Promise<{ lease: bigint; notes: string[] }> {
