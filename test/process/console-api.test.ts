@@ -187,6 +187,8 @@ test("with the encryption configuration, the API version of an encrypted value i
   onTestFinished(async () => void (await decrypting.stop()));
   const [dropped, earlier, modRevision] = [await store("v1beta1", 1), await store("v1", 2), await store("v1", 3)];
   const restore = { key, modRevision, type: "restore", isConfirmed: true } as const;
+  const { notes } = await served.call("preview", { ...restore, fromRevision: dropped });
+  expect(notes).toEqual([expect.stringContaining("API version is not checked")]);
   await expect(decrypting.call("write", { ...restore, fromRevision: dropped })).rejects.toThrow("quorate revert");
   expect((await decrypting.call("write", { ...restore, fromRevision: earlier })).revision).toBeGreaterThan(modRevision);
 });

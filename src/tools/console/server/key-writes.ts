@@ -65,7 +65,12 @@ async function planWrite(reader: Reader, change: WriteRequest, decryptor: Decryp
       : await existingVersion(reader, key, change.fromRevision);
   const { lease, notes } = await chooseLease(reader, before?.lease ?? source.lease);
   const after = { key: toBytes(key), value: source.value, modRevision: BigInt(modRevision), lease };
-  if (change.type === "restore") checkStoredForm(before, after, decryptor);
+  if (change.type === "restore") {
+    checkStoredForm(before, after, decryptor);
+    if (viewValue(after, { decryptor }).format === "encrypted") {
+      notes.push("This value cannot be decrypted here, so its API version is not checked. Pass --encryption-config.");
+    }
+  }
   if (before !== undefined && viewValue(before).format === "json" && viewValue(after).format !== "json") {
     notes.push("The current value is JSON, and the new value is not.");
   }
