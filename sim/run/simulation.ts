@@ -238,7 +238,7 @@ class Simulation {
     const { operations, watches } = this.#clients.recording;
     const { violations, failedAtMs, eventLog } = this.#state;
     const { traceHash, nowMs, scheduler, machines } = this.#world;
-    const fromMs = (failedAtMs ?? 0) - 5_000;
+    const fromMs = this.#options.verbose === true ? 0 : (failedAtMs ?? 0) - 5_000;
     return {
       violations,
       traceHash,
