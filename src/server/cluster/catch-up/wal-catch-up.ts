@@ -94,10 +94,15 @@ export class WalCatchUp implements CompactedLog {
   beforeCompaction(index: number): number {
     const { consensus, bootstrapped } = this.#parts.base;
     const offset = bootstrapped.storage.firstIndex() - 1;
-    for (const { id, inflights, match, next } of consensus.node.status().progress.values()) {
+    for (const { id, state, inflights, match, next } of consensus.node.status().progress.values()) {
+      const held = this.#followers.get(id)?.held;
       const heldIndex = Math.max(match, offset);
-      const losesEntries = inflights.isFullByBytes && next > offset && heldIndex < index;
-      if (losesEntries && this.#followers.get(id)?.held === undefined) this.#hold(id, heldIndex, false);
+      if (held === undefined) {
+        if (inflights.isFullByBytes && next > offset && heldIndex < index) this.#hold(id, heldIndex, false);
+      } else if (state === "replicate" && match >= offset && match < held.hold.index) {
+        // A late acknowledgement has resumed replication before the snapshot's index, and any probe will begin there.
+        this.#hold(id, match, true);
+      }
     }
     return Math.min(index, this.#heldIndexIn("memory"));
   }
