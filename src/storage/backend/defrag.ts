@@ -44,7 +44,6 @@ export async function defragmentOnline(db: BoltDb, parts: DefragParts): Promise<
   let next: BoltDb | undefined;
   let tree: TreeReader;
   try {
-    // Nothing needs to be durable before the copy is complete.
     next = await BoltDb.createUnsynced(disk, temporary, options, pace);
     await failAt(defragBeforeCopy, temporary);
     await failAt(defragdbFail, temporary);
@@ -53,11 +52,11 @@ export async function defragmentOnline(db: BoltDb, parts: DefragParts): Promise<
       commits.copied(bytes);
     });
     await copy.copyAll();
-    if (options.noSync !== true) await next.startSyncing();
     await failAt(defragBeforeRename, temporary);
     for (let pass = 0; pass < concurrentPassesMax && missed.length > 0; pass++) await copy.catchUp(missed);
     await commits.beginSwitch();
     if (missed.length > 0) await copy.catchUp(missed);
+    if (options.noSync !== true) next.startSyncing();
     tree = await pace.run(TreeReader.load(next.peek()));
     await lock.replace(temporary);
   } catch (error) {

@@ -1,4 +1,7 @@
-/** The compact copy of a database that a defragmentation writes. */
+/**
+ * The compact copy of a database that a defragmentation writes. No restart uses it before it is renamed, so its commits have no
+ * fsyncs. Each pass ends with one, because writes may wait for the pass, and a slow disk takes as long for a small fsync.
+ */
 import { assert } from "../../base/assert.ts";
 import type { Steps } from "../../base/steps.ts";
 import { reading } from "../../base/waits.ts";
@@ -31,7 +34,7 @@ export class DenseCopy {
   /** The key of the newest row that was copied. */
   #lastRowKey: Uint8Array | undefined;
 
-  /** @param to - empty. @param syncs - whether to fsync periodically; the caller always performs the final fsync. */
+  /** @param to - empty. @param syncs - false omits all fsyncs. */
   constructor(from: BoltDb, to: BoltDb, pace: Pace, syncs: boolean, onCopied: (bytes: number) => void) {
     this.#from = from;
     this.#to = to;
@@ -41,8 +44,9 @@ export class DenseCopy {
   }
 
   /** Copies all buckets, in order and densely. */
-  copyAll(): Promise<void> {
-    return this.#copy(() => true);
+  async copyAll(): Promise<void> {
+    await this.#copy(() => true);
+    await this.#sync();
   }
 
   /**
@@ -59,6 +63,12 @@ export class DenseCopy {
       await this.#commit((tx) => mergeBuffer(tx, missed[0]));
       missed.shift();
     }
+    await this.#sync();
+  }
+
+  async #sync(): Promise<void> {
+    if (this.#syncs) await this.#to.sync();
+    this.#unsyncedBytes = 0;
   }
 
   async #copy(includes: (name: Uint8Array) => boolean): Promise<void> {
@@ -80,10 +90,7 @@ export class DenseCopy {
     await this.#pace.run(reading(() => cursor.seek(start)));
     do {
       await this.#commit((tx) => this.#copyRows(tx, name, source, cursor));
-      if (this.#syncs && this.#unsyncedBytes >= bytesPerSync) {
-        await this.#to.sync();
-        this.#unsyncedBytes = 0;
-      }
+      if (this.#unsyncedBytes >= bytesPerSync) await this.#sync();
     } while (cursor.valid);
   }
 

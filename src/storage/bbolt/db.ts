@@ -136,7 +136,7 @@ export class BoltDb {
     return yield* BoltDb.load(file, file.size(), path, options, visitor);
   }
 
-  /** Creates an empty database without blocking. Nothing is durable until {@link startSyncing}. @throws {DiskError} */
+  /** Creates an empty database without blocking. Only {@link sync} makes it durable, until {@link startSyncing}. @throws {DiskError} */
   static async createUnsynced(disk: Disk, path: string, options: BoltOptions, pace: Pace): Promise<BoltDb> {
     const file = await disk.openAsync(path, "createNew", 0o600);
     const bytes = encodeNewFile(options.pageSize ?? defaultPageSize);
@@ -265,9 +265,8 @@ export class BoltDb {
     target.fill(0, count);
   }
 
-  /** Fsyncs everything that a database opened with `noSync` wrote, and fsyncs every commit from now on. */
-  async startSyncing(): Promise<void> {
-    await this.sync();
+  /** Fsyncs every later commit of a database that was opened with `noSync`. The caller has fsynced the earlier ones. */
+  startSyncing(): void {
     this.#host.syncs = true;
   }
 
