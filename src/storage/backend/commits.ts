@@ -186,6 +186,8 @@ export class Commits {
 
   /** @see Backend.suspend */
   suspend(error: Error): void {
+    // A defragmentation that began during the suspension recreates a deleted file, and must continue.
+    if (this.isSuspended) return;
     this.#suspension = error;
     if (this.missedByCopy !== undefined) this.#copyError = error;
     for (const { reject } of this.#waiters.splice(0)) reject(error);
