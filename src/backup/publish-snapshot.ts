@@ -167,7 +167,7 @@ function warnOfRetained({ log, facts }: PublishJob, retained: readonly string[],
     row === undefined
       ? [
           "the cluster's revision has dropped; retaining the last backup from before that",
-          "if the cluster has lost its data, restore that backup; after a deliberate restore, delete it",
+          "if the cluster has lost its data, restore that backup; delete it only if the new backup has the data that you want",
         ]
       : [
           "a stored value has changed under its revision; retaining the last backup from before that",

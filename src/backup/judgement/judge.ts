@@ -194,7 +194,7 @@ function snapshotDifference({ snapshot, others }: SnapshotEvidence): Judgement |
   if (lost !== undefined) {
     return because(
       "dropped",
-      `${key} does not continue ${lost.key}, so the cluster has lost its data or was restored; after a deliberate restore, delete the latter`,
+      `${key} does not continue ${lost.key}, so the cluster has lost its data or was restored; if the former has the data that you want, delete the latter, and otherwise restore the latter and delete the former`,
     );
   }
   const sides = others.flatMap((other) => {

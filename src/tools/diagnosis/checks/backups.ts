@@ -200,7 +200,7 @@ function checkRetained(
     members: [],
     evidence: retained.map((name) => `${printableText(name)} is the last backup from before that`),
     advice:
-      "If the cluster has lost its data, restore that backup. After a deliberate restore, move it away or delete it.",
+      "If the cluster has lost its data, restore that backup, and delete those of the wrong data. Delete it only if the next backup has the data that you want.",
     steps: [list, statusStep(observation, "Check the members' sizes and indexes.")],
   };
   const uncompared: Draft = {
