@@ -26,7 +26,7 @@ export class EncryptionGuard {
   refusal: PlainDataError | undefined;
   readonly #parts: GuardParts;
   /** Of the last plain upload. The time is monotonic. */
-  #last: { readonly timeline: string; readonly index: number; readonly startedMs: number } | undefined;
+  #last: { readonly timeline: string; readonly index: number; readonly endedMs: number } | undefined;
 
   constructor(parts: GuardParts) {
     const { store } = parts;
@@ -57,9 +57,8 @@ export class EncryptionGuard {
     const { store, clock } = this.#parts;
     const [, timeline = "", index] = plainKey.exec(args[0]) ?? [];
     await this.#require(timeline, this.#last?.timeline === timeline ? this.#last.index : undefined);
-    const startedMs = clock.monotonic();
     await store.put(...args);
-    this.#last = { timeline, index: Number(index), startedMs };
+    this.#last = { timeline, index: Number(index), endedMs: clock.monotonic() };
   }
 
   async #require(id: string | undefined, index: number | undefined): Promise<void> {
@@ -67,7 +66,7 @@ export class EncryptionGuard {
     const last = this.refusal === undefined ? this.#last : undefined;
     if (
       allowsUnencrypted ||
-      (last !== undefined && last.timeline === id && clock.monotonic() - last.startedMs < takeoverMsMin)
+      (last !== undefined && last.timeline === id && clock.monotonic() - last.endedMs < takeoverMsMin)
     )
       return;
     try {

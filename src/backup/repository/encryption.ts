@@ -45,9 +45,11 @@ export async function requirePlainRepository(
   write: PlainWrite,
   signal?: AbortSignal,
 ): Promise<void> {
-  const snapshot = await lastSnapshot(store, signal).catch(unlessPermanent);
   const reading = timelineEnds(store, write.kind === "timeline" ? write : {}, signal);
-  const timelines = (await (write.kind === "snapshot" ? reading.catch(unlessPermanent) : reading)) ?? [];
+  const [snapshot, timelines = []] = await Promise.all([
+    lastSnapshot(store, signal).catch(unlessPermanent),
+    write.kind === "snapshot" ? reading.catch(unlessPermanent) : reading,
+  ]);
   const own = write.kind === "snapshot" ? (snapshot ?? timelines.at(0)) : timelines.at(0);
   const ends = [...timelines, ...(snapshot === undefined ? [] : [snapshot])];
   const plainMs = Math.max(...ends.filter(({ isEncrypted }) => !isEncrypted).map(({ timeMs }) => timeMs));
@@ -89,9 +91,9 @@ async function timelineEnds(
 ): Promise<End[]> {
   const ends: End[] = [];
   for (const id of (await listTimelineIds(store, signal)).reverse()) {
-    const base = (await listBasesFolder(store, id, signal)).bases.at(-1);
-    const fromIndex = (id === own.id ? own.index : undefined) ?? base?.index;
-    const head = await findHead(store, id, { fromIndex, signal });
+    const lastBase = listBasesFolder(store, id, signal).then(({ bases }) => bases.at(-1));
+    const fromIndex = (id === own.id ? own.index : undefined) ?? (await lastBase)?.index;
+    const [base, head] = await Promise.all([lastBase, findHead(store, id, { fromIndex, signal })]);
     const end = base !== undefined && base.index >= (head?.index ?? 0) ? base : head;
     if (end === undefined) continue;
     ends.push(end);
