@@ -108,7 +108,7 @@ export async function requireEncryptionKept(
   await requirePlainRepository(destinationOf(host, job), { kind: "snapshot" }, job.signal);
 }
 
-function destinationOf(
+export function destinationOf(
   host: DirectoryHost,
   { bucket, directory }: Pick<SnapshotJob, "directory" | "bucket">,
 ): ObjectStore {

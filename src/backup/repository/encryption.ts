@@ -57,6 +57,11 @@ export async function requirePlainRepository(
     throw new PlainDataError(store.url);
 }
 
+/** Whether the newest timeline with data ends in plain text. @throws {StoreError} */
+export async function endsInPlainTimeline(store: ObjectStore, signal?: AbortSignal): Promise<boolean> {
+  return (await timelineEnds(store, {}, signal)).at(0)?.isEncrypted === false;
+}
+
 /** An encrypted snapshot is the last one if either its time or its revision shows that, because a clock may be wrong. */
 async function lastSnapshot(store: ObjectStore, signal: AbortSignal | undefined): Promise<End | undefined> {
   const snapshots = writtenSnapshots(await store.children("", signal));

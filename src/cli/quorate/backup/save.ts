@@ -7,7 +7,9 @@ import { downloadSnapshot } from "../../../client/tools/snapshot-download.ts";
 import { withCleanup } from "../../shared/clean-up.ts";
 import { hex } from "../../shared/go-number.ts";
 import { listBackups } from "../../../backup/catalog.ts";
+import { endsInPlainTimeline } from "../../../backup/repository/encryption.ts";
 import {
+  destinationOf,
   type SavedBackup,
   saveSnapshot,
   type SnapshotCopy,
@@ -37,10 +39,17 @@ export async function saveBackup(host: RestoreHost, options: SaveOptions): Promi
   const stopInheriting = earlier && disk.inheritOwner(join(directory, earlier.name), [directory]);
   return withCleanup(cleanUp, async () => {
     const isUnconfirmed = !(await confirm(options));
-    const saved = await saveSnapshot({ ...host, random: new NodeRandom() }, source, { ...options, isUnconfirmed });
+    const directoryHost = { ...host, random: new NodeRandom() };
+    const saved = await saveSnapshot(directoryHost, source, { ...options, isUnconfirmed });
     if (isUnconfirmed)
       host.log.warn("the backup may be stale; no quorum confirmed it, so it replaces no confirmed backup", {
         endpoint,
+      });
+    // The backup is saved, so a failed listing must not fail the command.
+    const destination = destinationOf(directoryHost, options);
+    if (options.recipients.length > 0 && (await endsInPlainTimeline(destination).catch(() => false)))
+      host.log.warn("this encrypted snapshot stops the repository's continuous backup, which is not encrypted", {
+        advice: "give that backup age recipients too, or move the snapshot and its record to another directory",
       });
     return { ...saved, ...comparison.coverage };
   }).finally(stopInheriting);
