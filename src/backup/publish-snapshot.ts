@@ -59,8 +59,7 @@ export async function publishInDirectory(
   await disk.renameAsync(path, join(directory, job.name));
   await writeMetadata(disk, join(directory, `${job.name}.json`), facts);
   await disk.syncDirectory(directory);
-  if (keepsAll(job.retention)) return { facts, judgement, removed: [] };
-  await rejectDamaged(store, job, await damageOf(store, job.name, facts, job.signal));
+  if (!keepsAll(job.retention)) await rejectDamaged(store, job, await damageOf(store, job.name, facts, job.signal));
   const removed = await removeExpired(store, { ...job, facts, log });
   // The retention runs only after a backup, so a volume without room for the next one would stay full.
   if (

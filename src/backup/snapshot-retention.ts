@@ -81,8 +81,13 @@ export async function damageOf(
  * @returns the removed names, oldest first. A backup that cannot be removed is logged and skipped.
  */
 export async function removeExpired(store: ObjectStore, job: RetentionJob): Promise<string[]> {
+  const removed = keepsAll(job.retention) ? [] : await removeBackups(store, job);
+  await removeUnusedChecks(store, job).catch((error: unknown) => rethrowFatal(error, job.signal));
+  return removed;
+}
+
+async function removeBackups(store: ObjectStore, job: RetentionJob): Promise<string[]> {
   const { name, facts, log, signal } = job;
-  if (keepsAll(job.retention)) return [];
   const others = (await listSnapshots(store, signal, facts.clusterId)).filter((backup) => backup.name !== name);
   const own: Backup = { name, clusterId: facts.clusterId, facts };
   // A member without a quorum may be stale, so its backup replaces only unconfirmed backups without later writes.
@@ -115,7 +120,6 @@ export async function removeExpired(store: ObjectStore, job: RetentionJob): Prom
       log.error("failed to remove a file that is not needed; remove it by hand", { path, error: asError(error) });
     }
   }
-  await removeUnusedChecks(store, job).catch((error: unknown) => rethrowFatal(error, signal));
   return removed;
 }
 

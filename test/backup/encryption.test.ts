@@ -211,6 +211,16 @@ test("a schedule is refused by an encrypted bucket, and credentials that can onl
   for (const mode of ["encrypted", "plain"] as const) expect(await writers["a schedule"](mode, store)).toBe(true);
 });
 
+test("a save without a retention removes the row checks of snapshots that the operator has deleted", async () => {
+  await save();
+  const before = files();
+  for (const name of before.filter((each) => each.startsWith("etcd-"))) rmSync(join(repository, name));
+  await cluster.members[0].withClient((client) => putRemote(client, "later", "value"));
+  await save();
+  expect(before.filter((name) => name.endsWith(".rows"))).toHaveLength(1);
+  expect(files().filter((name) => before.includes(name))).toEqual([]);
+});
+
 test("no reader decrypts into the directory", async () => {
   await writers["backup save"]("encrypted");
   const file = join(
