@@ -22,7 +22,9 @@ export async function findObstacle(context: Context, ids: readonly string[]): Pr
       .filter(({ severity }) => severity === "critical");
     if (differences.length > 0)
       return ["the members still differ:", ...differences.flatMap(({ evidence }) => evidence)].join("\n  ");
-    const advice = "Each voter must have a quorum, and respond at its own client URL.";
+    const advice = observation.members.some(({ isProxy }) => isProxy === true)
+      ? "A gRPC proxy hides them. Pass a member's client URL."
+      : "Each voter must have a quorum, and respond at its own client URL.";
     return `not all members were compared. ${consistency.limitation ?? advice}`;
   } catch (error) {
     return `the members were not compared: ${printableError(error)}`;
