@@ -5,11 +5,9 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vit
 import { parse } from "yaml";
 import { eventually } from "../support/eventually.ts";
 import { expectManual } from "../support/manual.ts";
-import { root } from "../support/process.ts";
+import { shellBlocksOf } from "../support/shell-blocks.ts";
 import { lacksRoot, Shell } from "./shell.ts";
 
-const blocksOf = (page: string): string[] =>
-  Array.from(readFileSync(join(root, page), "utf8").matchAll(/^ *```sh\n([^]*?)^ *```$/gm), ([, block]) => block);
 const endpoint = "--endpoints=http://127.0.0.1:2379";
 
 describe.skipIf(lacksRoot)("the tools", () => {
@@ -22,7 +20,7 @@ describe.skipIf(lacksRoot)("the tools", () => {
     node = join(shell.home, "node");
     ctr = `ctr --address ${shell.home}/containerd.sock`;
     shell.env["CONTAINERD_SNAPSHOTTER"] = "native";
-    const [build, install] = blocksOf("README.md");
+    const [build, install] = shellBlocksOf("README.md");
     shell.run(build);
     shell.run(
       `mkdir -p ${node}/{opt,usr/local/bin}; touch ${node}/usr/local/bin/etcd{,ctl,utl}; cp release/*.tar* ${node}`,
@@ -38,7 +36,7 @@ describe.skipIf(lacksRoot)("the tools", () => {
     );
     const folders = `--root ${shell.home}/containerd --state ${shell.home}/state --address ${shell.home}/containerd.sock`;
     await shell.start(`containerd --config ${config} ${folders}`, /successfully booted/);
-    const load = blocksOf("docs/operations/backup-follower.md").flatMap((block) => /ctr .*/.exec(block) ?? []);
+    const load = shellBlocksOf("docs/operations/backup-follower.md").flatMap((block) => /ctr .*/.exec(block) ?? []);
     shell.run(load[0].replace("ctr", ctr), node);
   });
 

@@ -3,21 +3,19 @@
  * follower gets the command, variables, user, capabilities and mounts that the installed static pod or unit specifies.
  */
 import { chownSync, mkdirSync, readFileSync, statSync } from "node:fs";
-import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { parse } from "yaml";
 import { Container, type Mount } from "../helm/kubelet/container.ts";
 import type { Pod } from "../helm/kubelet/pod-spec.ts";
 import { eventually } from "../support/eventually.ts";
 import { sampleOf } from "../support/nightly-files.ts";
-import { root } from "../support/process.ts";
+import { shellBlocksOf } from "../support/shell-blocks.ts";
 import { KubeadmNode } from "./kubeadm-node.ts";
 import { accessKeyId, type S3Server, secretAccessKey, startS3Server } from "./servers.ts";
 
-const page = readFileSync(join(root, "docs/operations/backup-follower.md"), "utf8");
-const [configure, addPod, addUnit, checkHealth, rehearse, ...untested] = [
-  ...page.matchAll(/^( *)```sh\n(.*?)^ *```$/gms),
-].map(([, indent, block]) => block.replaceAll(new RegExp(`^${indent}`, "gm"), ""));
+const [configure, addPod, addUnit, checkHealth, rehearse, ...untested] = shellBlocksOf(
+  "docs/operations/backup-follower.md",
+);
 
 const pki = "/etc/kubernetes/pki/etcd";
 const etcdUser = 65_532;
