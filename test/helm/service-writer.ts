@@ -64,16 +64,20 @@ export class ServiceWriter {
       { limitMs },
     );
     const expected = [...this.#acknowledged];
-    for (const address of this.#addresses()) {
-      const client = await this.#connect(address);
-      const found = new Map<string, string>();
-      try {
-        for await (const { key, value } of await client.list({ prefix }, { timeoutMs: limitMs })) found.set(key, value);
-      } finally {
-        await client.close();
-      }
-      expect(expected.filter((number) => found.get(`${prefix}${number}`) !== `${number}`)).toEqual([]);
+    for (const address of this.#addresses()) await this.expectWritesAt(address, expected);
+  }
+
+  /** Checks that a member has the writes, by default all acknowledged ones. */
+  async expectWritesAt(address: string, expected: readonly number[] = [...this.#acknowledged]): Promise<void> {
+    const client = await this.#connect(address);
+    const found = new Map<string, string>();
+    try {
+      const pairs = await client.list({ prefix }, { timeoutMs: this.#timing.limitMs });
+      for await (const { key, value } of pairs) found.set(key, value);
+    } finally {
+      await client.close();
     }
+    expect(expected.filter((number) => found.get(`${prefix}${number}`) !== `${number}`)).toEqual([]);
   }
 
   async #run(): Promise<void> {

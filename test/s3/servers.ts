@@ -42,6 +42,7 @@ export interface User {
 type Launch = (
   folder: string,
   users: readonly User[],
+  host: string,
 ) => Promise<{
   readonly process: ServerProcess;
   /** The daemons that `process` depends on. */
@@ -51,7 +52,7 @@ type Launch = (
 
 const tool = (name: string, program: string): string => resolve("node_modules/.cache/tools", name, "bin", program);
 
-const launchSeaweedFs: Launch = async (folder, users) => {
+const launchSeaweedFs: Launch = async (folder, users, host) => {
   const credentialsOf = (accessKey: string) => [{ accessKey, secretKey: secretAccessKey }];
   const identities = [
     { name: "admin", credentials: credentialsOf(accessKeyId), actions: ["Admin"] },
@@ -75,6 +76,7 @@ const launchSeaweedFs: Launch = async (folder, users) => {
     "-volume.max=100",
     "-volume.preStopSeconds=0",
     "-s3",
+    `-s3.ip.bind=${host}`,
     `-s3.config=${folder}/users.json`,
     ...(users.length === 0 ? [] : [`-s3.iam.config=${folder}/iam.json`]),
     "-s3.port.iceberg=0",
@@ -90,6 +92,7 @@ const launchSeaweedFs: Launch = async (folder, users) => {
       command: tool("seaweedfs", "weed"),
       flags,
       env: awsEnvironment,
+      host,
       port: ports[0],
       peerUrl: "",
     }),
@@ -195,10 +198,14 @@ export function sdkClient(endpoint: string, user = accessKeyId): S3Client {
   return new S3Client({ endpoint, region, forcePathStyle: true, credentials: { accessKeyId: user, secretAccessKey } });
 }
 
-/** Resolves when {@link bucket} accepts writes. */
-export async function startS3Server(name: keyof typeof launchers, users: readonly User[] = []): Promise<S3Server> {
+/** Resolves when {@link bucket} accepts writes. @param host - the address of the S3 port. SeaweedFS only. */
+export async function startS3Server(
+  name: keyof typeof launchers,
+  users: readonly User[] = [],
+  host = "127.0.0.1",
+): Promise<S3Server> {
   const folder = temporaryFolder();
-  const { process: server, backends = [], prepare } = await launchers[name](folder, users);
+  const { process: server, backends = [], prepare } = await launchers[name](folder, users, host);
   const { endpoint, port } = server;
   const stop = async (): Promise<void> => {
     for (const each of [server, ...backends]) await each.kill();
