@@ -25,6 +25,7 @@ const prepare = {
     // The guest's other users must be able to read the files.
     process.umask(0o022);
     installTools("system", "guest", "arm64", "buildah", "coredns", "helm", "kubeadm", "kubernetes-server");
+    installTools("age", "seaweedfs");
     run(process.execPath, [join(root, "scripts", "fetch-peers.ts"), "3.6"]);
     run(process.execPath, ["test/guest/build/main.ts"]);
   },

@@ -8,7 +8,7 @@ export const limitMs = 900_000;
 interface RunOptions {
   readonly input?: string;
   readonly cwd?: string;
-  readonly env?: Readonly<Record<string, string>>;
+  readonly env?: Readonly<NodeJS.ProcessEnv>;
 }
 
 /** @returns the trimmed standard output. @throws with all output unless the exit code is 0. */

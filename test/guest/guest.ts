@@ -13,7 +13,7 @@ const kernelArguments = [
 ].join(" ");
 
 /** The guest's clock falls behind. It starts this far ahead, so that certificates issued during a test are valid. */
-const clockLeadMs = 4 * 3_600_000;
+const defaultClockLeadMs = 4 * 3_600_000;
 
 /** The host's page cache outlasts a power cut of the guest, so the guest need not wait for the host's disk. */
 const cache = "cache=unsafe";
@@ -28,10 +28,12 @@ export class Guest {
   readonly logs: string;
   readonly #drives: string[] = [];
   readonly #sshSocket = join(this.folder, "ssh");
+  readonly #clockLeadMs: number;
   #boots = 0;
   #qemu: ServerProcess | undefined;
 
-  constructor(name: string) {
+  constructor(name: string, { clockLeadMs = defaultClockLeadMs } = {}) {
+    this.#clockLeadMs = clockLeadMs;
     this.logs = join(logFolder, name);
     removeFolder(this.logs);
     mkdirSync(this.logs, { recursive: true });
@@ -59,7 +61,7 @@ export class Guest {
       // While the guest computes, its clock advances by 1 ns per instruction. Slow emulation then causes
       // no timeouts in the guest, so its programs can keep their defaults.
       icount: "shift=0",
-      rtc: `base=${new Date(Date.now() + clockLeadMs).toISOString().slice(0, 19)},clock=vm`,
+      rtc: `base=${new Date(Date.now() + this.#clockLeadMs).toISOString().slice(0, 19)},clock=vm`,
       display: "none",
       serial: `file:${join(this.logs, `console-${++this.#boots}.log`)}`,
       kernel: toolPath("guest", `boot/${kernel}`),

@@ -20,6 +20,8 @@ export const built = {
   sshKey: join(buildFolder, "key"),
   /** The unpacked release archive. */
   archive: join(buildFolder, "archive"),
+  /** The unpacked archive of `npm run package -- --tools`. */
+  tools: join(buildFolder, "tools"),
   /** A copy of the guest's /etc/kubernetes. */
   kubernetes: join(buildFolder, "kubernetes"),
   arm64Node: join(buildFolder, "node-arm64"),

@@ -18,9 +18,9 @@ export async function installArchive(guest: Guest): Promise<void> {
     ln -s /opt/quorate/bin/{etcd,etcdctl,etcdutl,quorate} /usr/local/bin/`);
 }
 
-export async function unitState(guest: Guest): Promise<Record<string, string>> {
+export async function unitState(guest: Guest, unit = "etcd"): Promise<Record<string, string>> {
   const shown = await guest.run(
-    "systemctl show etcd -p ActiveState,Result,ExecMainStatus,MainPID,NRestarts,StatusText",
+    `systemctl show ${unit} -p ActiveState,Result,ExecMainStatus,MainPID,NRestarts,StatusText`,
   );
   return Object.fromEntries(Array.from(shown.matchAll(/^(\w+)=(.*)$/gm), ([, name, value]) => [name, value]));
 }

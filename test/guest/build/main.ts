@@ -2,8 +2,11 @@
 import { cpSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { unpack, writeArchive } from "../../../scripts/release/archive.ts";
+import { filesOf, releaseFolder } from "../../../scripts/release/layout.ts";
 import { downloadRuntime, selectRuntime } from "../../../scripts/release/runtime.ts";
+import { currentVersion } from "../../../scripts/release/version.ts";
 import { removeFolder } from "../../support/process.ts";
+import { shellBlocksOf } from "../../support/shell-blocks.ts";
 import { run, shell } from "../commands.ts";
 import { buildFolder, built, checkout, toolPath } from "../layout.ts";
 import { buildImages } from "./images.ts";
@@ -42,6 +45,14 @@ async function copyPrograms(node: string): Promise<void> {
   });
 }
 
+/** Runs the README's command, which replaces release/ in the checkout. */
+async function packageTools(): Promise<void> {
+  const [command] = shellBlocksOf("README.md");
+  await shell(command, { cwd: checkout, env: process.env });
+  cpSync(join(checkout, releaseFolder), join(share, "release"), { recursive: true });
+  unpack(join(checkout, filesOf({ version: currentVersion() }).tools(process.arch)), built.tools);
+}
+
 removeFolder(buildFolder);
 mkdirSync(scratch, { recursive: true });
 try {
@@ -49,6 +60,7 @@ try {
   cpSync(join(downloadRuntime("arm64", scratch), "bin", "node"), built.arm64Node);
   await copySystem(node);
   await copyPrograms(node);
+  await packageTools();
   await buildImages(node, share, scratch);
   await runKubeadm(tree);
   await run("mke2fs", ["-q", "-t", "ext4", "-E", "lazy_itable_init=0", "-d", tree, built.disk, "16G"]);
