@@ -8,7 +8,7 @@ import type { Runtime } from "./runtime.ts";
 import { writeToolsImage } from "./tools-image.ts";
 
 const pod = "quorate-backup.yaml";
-const deploymentFiles = ["README.md", "quorate-backup.service", "prometheus-rules.yaml", "grafana-dashboard.json"];
+const deploymentFiles = ["quorate-backup.service", "prometheus-rules.yaml", "grafana-dashboard.json"];
 
 /** Writes both files of this architecture. @param source - a built checkout or the unpacked archive. */
 export function writeTools(source: string, version: string, runtime: Runtime, scratch: string): void {
@@ -19,6 +19,7 @@ export function writeTools(source: string, version: string, runtime: Runtime, sc
   for (const name of ["bin", "deploy"]) mkdirSync(join(folder, name));
   renameSync(join(folder, "quorate"), join(folder, "bin", "quorate"));
   for (const name of deploymentFiles) cpSync(join(source, "deploy", name), join(folder, "deploy", name));
+  cpSync(join(source, "deploy", "README-tools.md"), join(folder, "README.md"));
   const image = toolsImageName(version);
   const manifest = readFileSync(join(source, "deploy", pod), "utf8").replace(/image: .*/, `image: ${image}`);
   writeFileSync(join(folder, "deploy", pod), manifest);

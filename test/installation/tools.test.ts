@@ -46,6 +46,7 @@ describe.skipIf(lacksRoot)("the tools", () => {
     expect(shell.run("find . ! -empty \\( -name 'etcd' -o -name 'etcd[cu]tl' \\)", node)).toBe("");
     expect(shell.run("PATH= usr/local/bin/quorate version", node)).toContain("quorate Version");
     expectManual(join(node, "opt/quorate"));
+    expect(shell.run("cat opt/quorate/README.md", node)).not.toContain("bin/etcd");
   });
 
   test("the image of the static pod backs up a member, and the executable restores that backup", async () => {
