@@ -188,25 +188,35 @@ test("a copy of its files does not resume a member, which would write to the ori
   expect(fleet.machine(name).hasLogged("a restart is needed")).toBe(true);
 });
 
-test.each([0, 40])(
-  "defragmentation recreates a deleted database of %i MB, and the member resumes",
-  async (megabytes) => {
-    const { name } = await bootstrap("sole member");
-    for (let count = 0; count < megabytes; count++)
-      await fleet.run(put(memberOf(name), "large", "x".repeat(1_000_000)));
-    await fleet.run(memberOf(name).backend.commit());
-    // The larger copy lasts for several checks of the directory.
-    fleet.machine(name).drive.bandwidth.bytesPerMs = 10_000;
-    fleet.diskOf(name).remove(`${snapDir}/db`);
-    await fleet.advance(noticeMs);
-    await fleet.run(memberOf(name).backend.defragment());
-    await fleet.advance(5_000);
-    await fleet.run(write(name));
-    fleet.kill(name, "powerFailed");
-    await fleet.run(fleet.restart(name));
-    expect(missingOn(name)).toEqual([]);
-  },
-);
+/** @param megabytes - with 40, a copy lasts longer than several checks of the directory, and than the drain of a shutdown. */
+async function deleteDatabase(megabytes: number): Promise<string> {
+  const { name } = await bootstrap("sole member");
+  for (let count = 0; count < megabytes; count++) await fleet.run(put(memberOf(name), "large", "x".repeat(1_000_000)));
+  await fleet.run(memberOf(name).backend.commit());
+  fleet.machine(name).drive.bandwidth.bytesPerMs = 4_000;
+  fleet.diskOf(name).remove(`${snapDir}/db`);
+  await fleet.advance(noticeMs);
+  return name;
+}
+
+test.each([0, 40])("defragmentation recreates a deleted database of %i MB, and the member resumes", async (size) => {
+  const name = await deleteDatabase(size);
+  await fleet.run(memberOf(name).backend.defragment());
+  await fleet.advance(5_000);
+  await fleet.run(write(name));
+  fleet.kill(name, "powerFailed");
+  await fleet.run(fleet.restart(name));
+  expect(missingOn(name)).toEqual([]);
+});
+
+test("a shutdown waits for the defragmentation of a deleted database, which is the last copy", async () => {
+  const name = await deleteDatabase(40);
+  const defragmented = memberOf(name).backend.defragment();
+  await fleet.advance(100);
+  await fleet.run(Promise.all([defragmented, fleet.machine(name).running!.stop()]));
+  await fleet.run(fleet.restart(name));
+  expect(missingOn(name)).toEqual([]);
+});
 
 test.each(
   everyNth(2, [

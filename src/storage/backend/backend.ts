@@ -524,6 +524,8 @@ export class Backend implements BackendReader {
 
   async #close(): Promise<void> {
     try {
+      // Without the final commit, nothing else waits for the copy of a deleted file.
+      if (this.#commits.isSuspended && this.isDefragmenting) await this.#fileChange;
       await this.#commits.stop();
     } finally {
       this.#file.db.close();
