@@ -66,6 +66,7 @@ export function createContext(
     signal,
     allowsUnencrypted: settings.allowsUnencrypted === true,
     takeoverMsMin: takeoverMsMin(settings),
+    isAlone: () => isAlone(member),
     onRefused: (error) => reportProblem({ log, member }, refusalMessage, { error }),
   });
   return {
@@ -115,8 +116,11 @@ export interface Waits {
 
 export function waitsOf({ member, settings }: BackupContext): Waits {
   const rankMs = rankOf(member) * settings.intervalMs;
-  const isAlone = member.membership.voters().every(({ id }) => id === member.memberId);
-  return { isAlone, rankMs, takeoverMs: takeoverMsMin(settings) + rankMs };
+  return { isAlone: isAlone(member), rankMs, takeoverMs: takeoverMsMin(settings) + rankMs };
+}
+
+function isAlone({ membership, memberId }: BackupContext["member"]): boolean {
+  return membership.voters().every(({ id }) => id === memberId);
 }
 
 function takeoverMsMin({ intervalMs }: ContinuousSettings): number {

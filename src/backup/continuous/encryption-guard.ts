@@ -10,8 +10,10 @@ export interface GuardParts {
   readonly clock: Clock;
   readonly signal: AbortSignal;
   readonly allowsUnencrypted: boolean;
-  /** No other member takes over this soon after an upload, so the uploader's own plain data is still the newest. */
+  /** No other member takes over this soon after the start of an upload, so the uploader's own plain data is still the newest. */
   readonly takeoverMsMin: number;
+  /** Without another voter, nobody takes over during a slow upload either. */
+  readonly isAlone: () => boolean;
   /** Called when a refusal begins. */
   readonly onRefused: (error: PlainDataError) => void;
 }
@@ -26,7 +28,7 @@ export class EncryptionGuard {
   refusal: PlainDataError | undefined;
   readonly #parts: GuardParts;
   /** Of the last plain upload. The time is monotonic. */
-  #last: { readonly timeline: string; readonly index: number; readonly endedMs: number } | undefined;
+  #last: { readonly timeline: string; readonly index: number; readonly newestAtMs: number } | undefined;
 
   constructor(parts: GuardParts) {
     const { store } = parts;
@@ -54,11 +56,12 @@ export class EncryptionGuard {
   }
 
   async #putPlain(...args: Parameters<ObjectStore["put"]>): Promise<void> {
-    const { store, clock } = this.#parts;
+    const { store, clock, isAlone } = this.#parts;
     const [, timeline = "", index] = plainKey.exec(args[0]) ?? [];
     await this.#require(timeline, this.#last?.timeline === timeline ? this.#last.index : undefined);
+    const startedMs = clock.monotonic();
     await store.put(...args);
-    this.#last = { timeline, index: Number(index), endedMs: clock.monotonic() };
+    this.#last = { timeline, index: Number(index), newestAtMs: isAlone() ? clock.monotonic() : startedMs };
   }
 
   async #require(id: string | undefined, index: number | undefined): Promise<void> {
@@ -66,7 +69,7 @@ export class EncryptionGuard {
     const last = this.refusal === undefined ? this.#last : undefined;
     if (
       allowsUnencrypted ||
-      (last !== undefined && last.timeline === id && clock.monotonic() - last.endedMs < takeoverMsMin)
+      (last !== undefined && last.timeline === id && clock.monotonic() - last.newestAtMs < takeoverMsMin)
     )
       return;
     try {
