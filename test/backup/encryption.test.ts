@@ -191,11 +191,11 @@ test.each(["base", "segment"])("a running member stores no %s once an encrypted 
   expect(files()).toEqual(before);
 });
 
-test.each(["plain", "encrypted"] as const)("an encrypted save warns only if it stops a backup: %s", async (mode) => {
+test.each(["plain", "encrypted"] as const)("an encrypted save warns only if it can stop a backup: %s", async (mode) => {
   await continuous(mode);
   const { exit, stderr } = await save(...flagsIn("encrypted"));
   expect(exit).toBe(0);
-  expect(stderr.includes("stops the repository's continuous backup")).toBe(mode === "plain");
+  expect(stderr.includes("can stop the repository's continuous backup")).toBe(mode === "plain");
 });
 
 test("a schedule is refused by an encrypted bucket, and credentials that can only write keep working", async () => {

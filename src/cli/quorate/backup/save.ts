@@ -48,7 +48,7 @@ export async function saveBackup(host: RestoreHost, options: SaveOptions): Promi
     // The backup is saved, so a failed listing must not fail the command.
     const destination = destinationOf(directoryHost, options);
     if (options.recipients.length > 0 && (await endsInPlainTimeline(destination).catch(() => false)))
-      host.log.warn("this encrypted snapshot stops the repository's continuous backup, which is not encrypted", {
+      host.log.warn("this encrypted snapshot can stop the repository's continuous backup, which is not encrypted", {
         advice: "give that backup age recipients too, or move the snapshot and its record to another directory",
       });
     return { ...saved, ...comparison.coverage };
