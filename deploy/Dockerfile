@@ -1,6 +1,6 @@
 # The image has the layout of upstream etcd's: programs in /usr/local/bin and no entry point. Build it from a checkout or from the
 # unpacked archive of `npm run package`; either way the image contains that archive's files:
-#     docker build -f deploy/Dockerfile -t registry.example.com/quorate/etcd:3.6.18-quorate.0.8.0 .
+#     docker build -f deploy/Dockerfile -t registry.example.com/quorate/etcd:3.6.18-quorate.0.9.0 .
 # The context has no .git, so an image from a checkout logs its commit only if `npm ci` has built the current sources.
 
 FROM node:26-slim AS package

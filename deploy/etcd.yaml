@@ -4,7 +4,7 @@
 #     etcd:
 #       local:
 #         imageRepository: registry.example.com/quorate
-#         imageTag: 3.6.18-quorate.0.8.0
+#         imageTag: 3.6.18-quorate.0.9.0
 #         extraArgs: [{name: feature-gates, value: "InitialCorruptCheck=true,CompactHashCheck=true"}]
 #
 # To use this file directly, fill in the node's name and address. Scheduled backups need three more flags and a mount for their directory.
@@ -41,7 +41,7 @@ spec:
         - --snapshot-count=10000
         - --trusted-ca-file=/etc/kubernetes/pki/etcd/ca.crt
         - --watch-progress-notify-interval=5s
-      image: registry.example.com/quorate/etcd:3.6.18-quorate.0.8.0
+      image: registry.example.com/quorate/etcd:3.6.18-quorate.0.9.0
       imagePullPolicy: IfNotPresent
       livenessProbe:
         failureThreshold: 8

@@ -10,7 +10,7 @@ metadata:
 spec:
   containers:
     - name: quorate-backup
-      image: registry.example.com/quorate/etcd:3.6.18-quorate.0.8.0
+      image: registry.example.com/quorate/etcd:3.6.18-quorate.0.9.0
       imagePullPolicy: IfNotPresent
       command:
         - quorate

@@ -2,7 +2,7 @@
 import { etcdVersion } from "../membership/version.ts";
 
 /** The version of quorate; must match package.json. */
-export const quorateVersion = "0.8.0";
+export const quorateVersion = "0.9.0";
 
 /** `etcd --version`, in etcd's form; the Node.js version replaces the Go version. */
 export function versionText(prefix: string): string {
