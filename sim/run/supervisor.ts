@@ -76,6 +76,8 @@ function stackOf(error: unknown): string[] {
 
 /** As in etcd, a joining member counts as incompatible if no peer reports its version. */
 function lacksPeerVersion({ log }: Machine, reason: string): boolean {
-  const hasFailed = log.lines().at(-1)?.includes("failed to get version") === true;
+  // That request is concurrent with the one for the version, so either may fail last.
+  const last = log.lines().findLast((line) => !line.includes("failed to get downgrade enabled status"));
+  const hasFailed = last?.includes("failed to get version") === true;
   return hasFailed && reason.includes("incompatible with current running cluster");
 }
