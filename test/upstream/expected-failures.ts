@@ -111,6 +111,15 @@ export const expectedFailures: readonly ExpectedFailure[] = [
     reason: "Reads a file from the root of etcd's repository, which the tests module does not contain.",
     evidence: /etcd\.conf\.yml\.sample: no such file or directory/,
   },
+  {
+    tests: ["TestRobustnessRegression/Issue15271"],
+    reason:
+      "Requires that no write is applied more than two seconds after the partition. If the proxy has dropped the leader's check of " +
+      "the member, that check is repeated after its timeout. The leader then proposes the writes that the member forwarded " +
+      "meanwhile, although their clients have timed out; see peer-gate.ts.",
+    evidence: /latest revision at the end of the test between nodes should be the same/,
+    mayPass: true,
+  },
 ];
 
 /** Tests that are never run, even when they are named. */
