@@ -98,7 +98,8 @@ export const incidents: Runbook[] = [
       for (const key of Object.keys(objects)) await m1.etcdctl("del", key);
 
       await runOn(m1, save);
-      await m1.api.put("later");
+      // The events of the compacted revision itself stay readable, so a gap needs two.
+      await m1.api.fill(2);
       await m1.etcdctl("compaction", "--physical", await m1.api.revision());
       await expect(runOn(m1, plan)).rejects.toThrow(/history before revision \d+ is compacted/);
       // The revisions after the snapshot may hide a later deletion, so this plan is partial.
