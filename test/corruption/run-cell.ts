@@ -93,7 +93,8 @@ class CellRun {
     for (let count = 0; count < 2; count++) {
       await this.#cluster.put("filler", "x");
       const error = await this.#deployment.backUp("m1");
-      expect(error ?? "saved").toMatch(this.#cell.corrupt === "leader" ? /saved|(is|may be) corrupt/ : /^saved$/);
+      const ofCorruptSource = /saved|(is|may be) corrupt|the backup is bad: .* corrupt data/;
+      expect(error ?? "saved").toMatch(this.#cell.corrupt === "leader" ? ofCorruptSource : /^saved$/);
     }
     const names = backups.disk.list(backups.path).filter((name) => name.endsWith(".db"));
     expect(
@@ -177,7 +178,7 @@ class CellRun {
 
   /** The corrupt leader and its copy outvote neither an intact source nor its backup. */
   async #expectBackupStays(): Promise<void> {
-    expect((await this.#deployment.backUp("m2")) ?? "saved").toMatch(/saved|may be corrupt/);
+    expect((await this.#deployment.backUp("m2")) ?? "saved").toMatch(/saved|may (be corrupt|hold corrupt data)/);
     await this.#backUp();
   }
 
