@@ -34,6 +34,8 @@ async function corruptLeader(): Promise<void> {
 test("a learner stops the leader from sending, is reported by doctor, and accepts the next leader's immediately", async () => {
   await start();
   await fleet.run((await addLearner(fleet)).started);
+  // Without the learner's last acknowledgement, the leader would keep its WAL for longer, and need no snapshot.
+  await fleet.advance(100);
   const [leaderHost, learnerHost] = ["m1", "m4"].map((name) => fleet.machine(name).host);
   fleet.internet.cut(leaderHost, learnerHost);
   // The leader does not compact its Raft log for 30 s after it has sent the first snapshot.
