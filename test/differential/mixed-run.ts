@@ -23,6 +23,13 @@ export class MixedRun {
   /** One member restarts at a time, so the cluster keeps its quorum. */
   #restart: Promise<void> = Promise.resolve();
   #restarting: Member | undefined;
+  /**
+   * If upstream installs a snapshot directly after its start, it overwrites the snapshot's `confState` row with the state that
+   * it has replayed from its WAL. So it must not miss a change of the members: such a change waits for its restart, and its
+   * restart waits for a check of earlier changes.
+   */
+  #upstreamRestart: Promise<void> = Promise.resolve();
+  #hasUncheckedMembers = false;
   #isAuthEnabled = false;
   #alarms = new Set<number>();
 
@@ -55,6 +62,10 @@ export class MixedRun {
   }
 
   async #call(step: Call): Promise<void> {
+    if (this.#plan.setup.snapshots === true && /^Cluster\/Member(Add|Remove|Promote)$/.test(step.call)) {
+      await this.#upstreamRestart;
+      this.#hasUncheckedMembers = true;
+    }
     while (this.#inFlight.size >= inFlightMax) await Promise.race(this.#inFlight);
     const available = this.#deployment.members.filter((member) => member !== this.#restarting);
     const wanted = this.#deployment.members[step.via ?? 0];
@@ -108,13 +119,17 @@ export class MixedRun {
     const canSwap = swap && members.some((other) => other !== member && other.program === member.program);
     // A request that was routed to one program must not reach the other.
     if (canSwap) await Promise.all(this.#inFlight);
+    const swapped = member.program === "quorate" ? "upstream" : "quorate";
+    const program = canSwap ? swapped : member.program;
+    if (program === "upstream" && this.#hasUncheckedMembers) await this.#check();
     this.#restarting = member;
     this.#restart = (async () => {
       await this.#deployment.stop(member, restart);
-      if (canSwap) member.program = member.program === "quorate" ? "upstream" : "quorate";
+      member.program = program;
       await this.#deployment.launch(member);
       this.#restarting = undefined;
     })();
+    if (program === "upstream") this.#upstreamRestart = this.#restart;
     // The next restart or check reports a failure.
     this.#restart.catch(() => {});
   }
@@ -156,10 +171,12 @@ export class MixedRun {
       return isSet(added, "isLearner") ? ["MemberPromote", { ID: added?.["ID"] }] : undefined;
     });
     session.memberIds.delete("learner");
+    this.#hasUncheckedMembers = setup.snapshots === true;
   }
 
   async #check(): Promise<void> {
     await Promise.all([...this.#inFlight, this.#restart]);
+    this.#hasUncheckedMembers = false;
     const { members, folder } = this.#deployment;
     const replicas = await this.#retried("the members have applied the same entries", async () => {
       await Promise.all(members.map((member) => this.#catchUp(member)));
