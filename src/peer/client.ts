@@ -175,7 +175,9 @@ export class PeerClient {
   async deleteWaiter(url: string, clusterId: bigint, waiter: WaiterRequest, timeoutMs: number): Promise<WaiterOutcome> {
     const fields = [["X-Etcd-Cluster-Id", formatId(clusterId)]] as const;
     const body = encodeWaiterRequest(waiter);
-    const request = { method: "POST", base: peerUrlOf(url), path: waiterPath, fields, body, isFrequent: true } as const;
+    // An open connection could hold a request during a partition, and deliver it when it is no longer recent.
+    const isFrequent = !waiter.isRecent;
+    const request = { method: "POST", base: peerUrlOf(url), path: waiterPath, fields, body, isFrequent } as const;
     const { status } = (await fetchWhole(this.#dialer, request, { timeoutMs, bodyBytesMax: smallBodyBytesMax })).head;
     if (status >= 500) throw new PeerResponseError(`waiter: status ${status}`);
     if (status === waiterStatuses.done) return "done";

@@ -6,7 +6,13 @@ import { registerWaiterHandler, waiterPath, type WaiterOutcome, type WaiterReque
 
 const platform = testPlatform();
 const timeoutMs = 10_000;
-const waiter = { key: Buffer.from([0xff, 0]), createRevision: 5, index: 9, caller: { username: "ann", revision: 3 } };
+const waiter = {
+  key: Buffer.from([0xff, 0]),
+  createRevision: 5,
+  index: 9,
+  caller: { username: "ann", revision: 3 },
+  isRecent: false,
+};
 const valid = { key: "YQ==", createRevision: 5, index: 9, username: "", authRevision: 0 };
 
 async function serve(hasRoute: boolean): Promise<{ url: string; client: PeerClient; decided: WaiterRequest[] }> {
@@ -30,8 +36,9 @@ async function serve(hasRoute: boolean): Promise<{ url: string; client: PeerClie
 test("a request and its outcome arrive unchanged", async () => {
   const { url, client, decided } = await serve(true);
   expect(await client.deleteWaiter(url, 0xabcn, waiter, timeoutMs)).toBe("again");
-  expect(await client.deleteWaiter(url, 0xabcn, waiter, timeoutMs)).toBe("done");
-  expect(decided).toEqual([waiter, waiter]);
+  const recent = { ...waiter, isRecent: true };
+  expect(await client.deleteWaiter(url, 0xabcn, recent, timeoutMs)).toBe("done");
+  expect(decided).toEqual([waiter, recent]);
 });
 
 test("a peer without the route is recognized", async () => {

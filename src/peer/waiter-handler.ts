@@ -22,6 +22,8 @@ export interface WaiterRequest {
   readonly caller: { readonly username: string; readonly revision: number };
   /** The sender's applied index. */
   readonly index: number;
+  /** The call has just failed, so a retry's join is among the entries that the leader has not compacted. */
+  readonly isRecent: boolean;
 }
 
 export interface WaiterHandlerParts {
@@ -47,9 +49,9 @@ export function registerWaiterHandler(
   });
 }
 
-export function encodeWaiterRequest({ key, createRevision, caller, index }: WaiterRequest): Uint8Array {
+export function encodeWaiterRequest({ key, caller, ...rest }: WaiterRequest): Uint8Array {
   const identity = { username: caller.username, authRevision: caller.revision };
-  return Buffer.from(JSON.stringify({ key: Buffer.from(key).toString("base64"), createRevision, index, ...identity }));
+  return Buffer.from(JSON.stringify({ key: Buffer.from(key).toString("base64"), ...rest, ...identity }));
 }
 
 function decodeWaiterRequest(body: Uint8Array): WaiterRequest | undefined {
@@ -58,7 +60,8 @@ function decodeWaiterRequest(body: Uint8Array): WaiterRequest | undefined {
     const { createRevision, index, authRevision } = fields;
     const key = Buffer.from(asString(fields["key"]), "base64");
     if (key.length === 0 || !isCount(createRevision) || !isCount(index) || !isCount(authRevision)) return undefined;
-    return { key, createRevision, index, caller: { username: asString(fields["username"]), revision: authRevision } };
+    const caller = { username: asString(fields["username"]), revision: authRevision };
+    return { key, createRevision, index, caller, isRecent: fields["isRecent"] === true };
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error;
     return undefined;

@@ -12,7 +12,7 @@ import { encodeTxnRequest, readFirstCompare } from "../../wire/hot/txn-request.t
 import { type Entry, EntryType } from "../../wire/raft/types.ts";
 import { decodeEntryRequest } from "../apply/entry-request.ts";
 import type { MemberContext } from "../consensus/member-context.ts";
-import { deleteIfCreatedAt, isFinal, type WaiterKeys } from "../contract/waiter-keys.ts";
+import { deleteIfCreatedAt, deleteUnlessFirst, isFinal, type WaiterKeys } from "../contract/waiter-keys.ts";
 
 /** How much of its log the leader searches at a time. */
 const searchBytesMax = 4 << 20;
@@ -51,10 +51,13 @@ export class WaiterDeletions implements WaiterKeys {
   }
 
   /** Searches the log in slices, because under steady writes a sender can lag by any number of bytes. */
-  async decide({ key, createRevision, caller, index }: WaiterRequest): Promise<WaiterOutcome> {
+  async decide({ key, createRevision, caller, index, isRecent }: WaiterRequest): Promise<WaiterOutcome> {
     const { consensus, platform } = this.#parts.base;
     const { node } = consensus;
     const { term, lastIndex } = node;
+    // The compacted entries may have the join of an earlier call, which holds the lock if the key is first.
+    const isPartial = isRecent && index + 1 < node.firstIndex;
+    if (isPartial) index = node.firstIndex - 1;
     let objection: WaiterOutcome | undefined;
     /** Advances `index` by one slice. A leader's log only grows within its term. */
     const search = (): void => {
@@ -72,10 +75,11 @@ export class WaiterDeletions implements WaiterKeys {
       if (index < node.lastIndex) objection ??= "unavailable";
       return objection && "contextCanceled";
     };
-    const txn = encodeTxnRequest(deleteIfCreatedAt(key, createRevision));
+    const txn = encodeTxnRequest((isPartial ? deleteUnlessFirst : deleteIfCreatedAt)(key, createRevision));
     const error = await new Promise<EtcdError | undefined>((done) =>
       consensus.proposeAsLeader("txn", txn, done, caller, veto),
     );
+    if (isPartial) objection ??= "unavailable";
     return objection ?? (error === undefined || isFinal(error) ? "done" : "again");
   }
 

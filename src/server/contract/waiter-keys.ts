@@ -1,5 +1,6 @@
 /** What the Lock and Election services need from the Raft log to delete a key that may hold a lock; see decision 0020. */
-import { emptyBytes, equalBytes } from "../../base/bytes.ts";
+import { emptyBytes, equalBytes, prefixEnd } from "../../base/bytes.ts";
+import { wholeRange } from "../../mvcc/range.ts";
 import type { WaiterOutcome, WaiterRequest } from "../../peer/waiter-handler.ts";
 import { EtcdError, type ReasonName } from "../../wire/errors.ts";
 import { type Compare, CompareResult, CompareTarget, type RequestOp, type TxnRequest } from "../../wire/hot/types.ts";
@@ -54,6 +55,21 @@ export function createRevisionIs(key: Uint8Array, createRevision: number): Compa
 export function deleteIfCreatedAt(key: Uint8Array, createRevision: number): TxnRequest {
   const remove: RequestOp = { kind: "deleteRange", deleteRange: { key, rangeEnd: emptyBytes, prevKv: false } };
   return { compare: [createRevisionIs(key, createRevision)], success: [remove], failure: [] };
+}
+
+/** A transaction that deletes the key if an older waiter exists, and otherwise reads it. The key is `NAME/LEASE`. */
+export function deleteUnlessFirst(key: Uint8Array, createRevision: number): TxnRequest {
+  const prefix = key.subarray(0, key.lastIndexOf("/".charCodeAt(0)) + 1);
+  const noneIsOlder = {
+    ...createRevisionIs(prefix, createRevision - 1),
+    rangeEnd: prefixEnd(prefix),
+    result: CompareResult.Greater,
+  };
+  return {
+    compare: [noneIsOlder],
+    success: [{ kind: "range", range: wholeRange({ key, rangeEnd: emptyBytes }) }],
+    failure: [{ kind: "txn", txn: deleteIfCreatedAt(key, createRevision) }],
+  };
 }
 
 /**

@@ -152,7 +152,7 @@ export class Proposer {
     this.#submit({ call, callback, owner }, kind, request, this.#checks.onLocalState(call));
   }
 
-  /** After a ReadIndex: checks a deletion that the leader will propose. @returns the caller for its entry. @throws {EtcdError} */
+  /** Checks a deletion that the leader will propose against this member's state. @returns the caller for its entry. @throws {EtcdError} */
   checkDeletion(call: ClientCall, txn: TxnRequest): Caller {
     return runToCompletion(this.#checks.deletionOnCurrentState(call, txn));
   }

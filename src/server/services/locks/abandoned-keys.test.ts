@@ -10,6 +10,7 @@ import {
 import { call } from "../../../../test/support/service-member.ts";
 import { type Method, methods } from "../../../client/methods.ts";
 import { PeerClient } from "../../../peer/client.ts";
+import { WaiterDeletions } from "../../cluster/waiter-deletions.ts";
 
 const name = Buffer.from("q");
 const holderKey = { key: Buffer.from("q/1") };
@@ -183,13 +184,13 @@ describe.each(["lock", "campaign"] as const)("%s", (recipe) => {
     const served = await start();
     const { cluster, follower, other } = served;
     const send: PeerClient["deleteWaiter"] = Reflect.get(PeerClient.prototype, "deleteWaiter");
+    await failWhileIsolated(served, follower);
     const delayed = vi.spyOn(PeerClient.prototype, "deleteWaiter");
     onTestFinished(() => delayed.mockRestore());
     delayed.mockImplementationOnce(async function (this: PeerClient, ...request) {
       await other.send(acquire, { name, lease: 2n });
       return send.apply(this, request);
     });
-    await failWhileIsolated(served, follower);
     await other.call(methods.deleteRange, holderKey);
     expect(await queueAfterHealing(served)).toEqual([2n]);
     expect(await cluster.run(delayed.mock.results[0].value as Promise<string>)).toBe("again");
@@ -202,7 +203,7 @@ describe.each(["lock", "campaign"] as const)("%s", (recipe) => {
     await failWhileIsolated(served, served.follower);
     if (isFirst) await served.other.call(methods.deleteRange, holderKey);
     expect(await queueAfterHealing(served)).toEqual(isFirst ? [2n] : [1n]);
-    expect(missing).toHaveBeenCalledTimes(1);
+    expect(missing.mock.calls.map(([, , { isRecent }]) => isRecent)).toEqual([true, false]);
   });
 });
 
@@ -349,4 +350,57 @@ test("a failed call leaves no key while a cluster of version 3.5 is full", async
   expect((await leader.call(methods.range, { key: Buffer.from("q/2") })).count).toBe(1n);
   expect(await queueAfterHealing(served)).toEqual([]);
   expect(follower.member.alarms.list(1)).toHaveLength(1);
+});
+
+describe.each(["the log", "a snapshot"])("a call fails at a silent member that needs %s", (source) => {
+  /** Lease 1 leads, and lease 2 waits at the follower. That applies nothing, and has not heard from the leader for 300 ms. */
+  async function startSilent(beforeSilence?: (served: ServedCluster) => Promise<unknown>) {
+    const served = await startServedCluster(
+      source === "a snapshot" ? { snapshotCount: 10, snapshotCatchUpEntries: 5 } : {},
+    );
+    const { cluster, leader, follower } = served;
+    for (const ID of [1n, 2n]) await leader.call(methods.leaseGrant, { ID, TTL: 600n });
+    await leader.call(recipes.campaign, { name, lease: 1n });
+    const controller = new AbortController();
+    void outcomeOf(follower.sendUntil(controller.signal, recipes.campaign, { name, lease: 2n }));
+    await cluster.scheduler.runFor(100);
+    follower.pauseApply();
+    await beforeSilence?.(served);
+    await write(served);
+    isolate(served, follower);
+    await cluster.scheduler.runFor(300);
+    return { ...served, fail: () => controller.abort() };
+  }
+
+  async function write({ leader }: ServedCluster): Promise<void> {
+    for (let count = 0; count < 40; count++) await leader.call(methods.put, { key: name });
+  }
+
+  test.each([20, 500])("it leaves the queue if the silence ends %i ms later", async (afterMs) => {
+    const served = await startSilent();
+    const decide = vi.spyOn(WaiterDeletions.prototype, "decide");
+    onTestFinished(() => decide.mockRestore());
+    served.fail();
+    await served.cluster.scheduler.runFor(afterMs);
+    expect(await queueAfterHealing(served)).toEqual([1n]);
+    expect(await decide.mock.results[0].value).toBe(source === "the log" ? "done" : "unavailable");
+  });
+
+  test.each([20, 500, 3000])("a retry keeps the key if the silence ends %i ms later", async (afterMs) => {
+    const served = await startSilent();
+    served.fail();
+    void outcomeOf(served.leader.send(recipes.campaign, { name, lease: 2n }));
+    await served.cluster.scheduler.runFor(afterMs);
+    if (afterMs > 1000) await write(served);
+    expect(await queueAfterHealing(served)).toEqual([1n, 2n]);
+  });
+
+  test("an earlier call that leads keeps the key", async () => {
+    const served = await startSilent(async ({ leader }) => {
+      await leader.call(methods.deleteRange, holderKey);
+      await leader.call(recipes.campaign, { name, lease: 2n });
+    });
+    served.fail();
+    expect(await queueAfterHealing(served)).toEqual([2n]);
+  });
 });

@@ -1,15 +1,13 @@
 /** Deletes the keys of failed Lock and Campaign calls, and repeats that until it succeeds. See docs/decisions/0020-failed-lock-calls.md. */
 import { backoffMs } from "../../../base/backoff.ts";
-import { prefixEnd } from "../../../base/bytes.ts";
 import type { WaiterOutcome } from "../../../peer/waiter-handler.ts";
 import { orTimeout } from "../../../platform/or-timeout.ts";
 import { sleep } from "../../../platform/sleep.ts";
-import { CompareResult, type TxnRequest } from "../../../wire/hot/types.ts";
 import type { Member } from "../../contract/member.ts";
-import { createRevisionIs, deleteIfCreatedAt, isFinal, withdrawal } from "../../contract/waiter-keys.ts";
-import { get, pairsOf, rangeOf } from "./local-client.ts";
+import { deleteUnlessFirst, isFinal, withdrawal } from "../../contract/waiter-keys.ts";
+import { pairsOf } from "./local-client.ts";
 import type { RunningRecipes } from "./running-recipes.ts";
-import { type Claim, cleanUpOf, isAbandoned, isExclusive, type Place, WaiterClaims } from "./waiter-claims.ts";
+import { type Claim, cleanUpOf, isAbandoned, isExclusive, WaiterClaims } from "./waiter-claims.ts";
 
 /** The keys that share one ReadIndex, and their connections to the leader. */
 const batchMax = 1_024;
@@ -34,9 +32,17 @@ export class AbandonedKeys {
 
   add(claim: Claim): void {
     this.#queue.set(claim, { failures: 0, failedMs: -Infinity });
+    if (!this.#member.waiterKeys.isInContact) {
+      const connection = this.#queue.size % connectionsMax;
+      this.#start((this.#requests[connection] = this.#requestEarly(claim, this.#requests[connection])));
+    }
     if (this.#isRunning) return;
     this.#isRunning = true;
-    this.#recipes.add(this.#run().catch((error: Error) => this.#member.lifecycle.fail(error)));
+    this.#start(this.#run());
+  }
+
+  #start(task: Promise<void>): void {
+    this.#recipes.add(task.catch((error: Error) => this.#member.lifecycle.fail(error)));
   }
 
   /**
@@ -50,7 +56,7 @@ export class AbandonedKeys {
     const isObsolete = (): boolean => cleanUpOf(claim, createRevision)?.state !== "due" || claim.begun !== begun;
     if (isObsolete() || !this.#member.waiterKeys.isInContact) return undefined;
     const end = (): void => this.claims.endCleanUp(claim, createRevision);
-    const leaving = place.client.cleanUp(deleteUnlessFirst(place, createRevision), isObsolete).then((outcome) => {
+    const leaving = place.client.cleanUp(deleteUnlessFirst(place.key, createRevision), isObsolete).then((outcome) => {
       const isFirst = outcome.succeeded && pairsOf(outcome.responses[0])[0]?.createRevision === createRevision;
       if (isFirst) this.claims.foundFirst(claim, createRevision);
       else end();
@@ -127,6 +133,19 @@ export class AbandonedKeys {
     return outcome;
   }
 
+  /**
+   * A busy leader or member misses heartbeats too, and a member that lags may not complete a ReadIndex before it installs a snapshot.
+   * The outcome is ignored, because it may result from outdated permissions.
+   */
+  async #requestEarly(claim: Claim, previous: Promise<unknown> | undefined): Promise<void> {
+    await previous;
+    const { platform, config, lifecycle } = this.#member;
+    const { cleanUp, place, running, endedMs } = claim;
+    const isRecent = platform.clock.monotonic() - endedMs < config.electionTimeoutMs;
+    if (cleanUp.state !== "due" || running > 0 || !isExclusive(claim) || !isRecent || lifecycle.isStopping) return;
+    await place.client.deleteUnlessJoined(place.key, cleanUp.createRevision, { isRecent }).catch(isFinal);
+  }
+
   /** Returns the key to the member that has left it to these joins. */
   async #withdraw(claim: Claim): Promise<void> {
     const requestIds = [...claim.toWithdraw];
@@ -135,14 +154,4 @@ export class AbandonedKeys {
     const withdrawing = claim.place.client.cleanUp(withdrawal(claim.place.key, requestIds), () => false);
     await this.#outcomeOf(withdrawing.then(forget), forget);
   }
-}
-
-function deleteUnlessFirst({ prefix, key }: Place, createRevision: number): TxnRequest {
-  const noneIsOlder = {
-    ...createRevisionIs(prefix, createRevision - 1),
-    rangeEnd: prefixEnd(prefix),
-    result: CompareResult.Greater,
-  };
-  const leave = deleteIfCreatedAt(key, createRevision);
-  return { compare: [noneIsOlder], success: [get(rangeOf(key))], failure: [{ kind: "txn", txn: leave }] };
 }

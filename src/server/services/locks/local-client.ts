@@ -95,10 +95,10 @@ export class LocalClient {
     });
   }
 
-  /** Call it after a ReadIndex. @see WaiterKeys.deleteUnlessJoined. @throws {EtcdError} if the caller may not delete the key. */
-  async deleteUnlessJoined(key: Uint8Array, createRevision: number): Promise<WaiterOutcome> {
+  /** @see WaiterKeys.deleteUnlessJoined. @throws {EtcdError} if the caller may not delete the key, which is final only after a ReadIndex. */
+  async deleteUnlessJoined(key: Uint8Array, createRevision: number, { isRecent = false } = {}): Promise<WaiterOutcome> {
     const caller = this.#context.proposer.checkDeletion(this.#call, deleteIfCreatedAt(key, createRevision));
-    return this.#member.waiterKeys.deleteUnlessJoined({ key, createRevision, caller });
+    return this.#member.waiterKeys.deleteUnlessJoined({ key, createRevision, caller, isRecent });
   }
 
   async #txn(request: TxnRequest, owner: RequestOwner): Promise<TxnOutcome> {
