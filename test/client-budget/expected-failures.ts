@@ -7,7 +7,7 @@ import { tickMs } from "./client.ts";
 import * as guarantees from "./guarantees.ts";
 import type { CallRecord, History, Violation } from "./history.ts";
 import { frameBytes } from "./link.ts";
-import type { Group } from "./plan.ts";
+import { bytesOf, type Group } from "./plan.ts";
 import { sizes } from "./requests.ts";
 import type { Case } from "./run.ts";
 
@@ -66,6 +66,25 @@ export const expectedFailures: readonly ExpectedFailure[] = [
       const last = history.evictions.findLast(
         ({ atMs, stalledMs, call: evicted }) =>
           stalledMs >= callStallMs && atMs <= call.sentMs && (isSpread(call.group) || isSpread(evicted?.group)),
+      );
+      return (
+        last !== undefined && isHeldByProxy(call, history, (ms) => isBetween(ms, last.atMs - callStallMs, last.atMs))
+      );
+    },
+  },
+  {
+    // An earlier eviction would break the third guarantee.
+    reason: "a proxied renewal follows its client's puts, which wait until abandoned writes are evicted",
+    examples: [{ seed: 20484324 }],
+    violation: proxiedRenewal,
+    explains(call, history) {
+      const { callStallMs, neverResumes, uploads } = guarantees;
+      const stopped = history.plan.groups.filter(neverResumes);
+      const areWrites = stopped.every((group) => group.kind === "abandoning" && uploads(group));
+      if (!areWrites || sum(stopped.map(bytesOf)) < guarantees.roomBytes(history.plan)) return false;
+      const last = history.evictions.findLast(
+        ({ atMs, stalledMs, call: evicted }) =>
+          evicted === undefined && stalledMs >= callStallMs && atMs <= call.sentMs,
       );
       return (
         last !== undefined && isHeldByProxy(call, history, (ms) => isBetween(ms, last.atMs - callStallMs, last.atMs))
