@@ -22,7 +22,7 @@ export interface WaiterRequest {
   readonly caller: { readonly username: string; readonly revision: number };
   /** The sender's applied index. */
   readonly index: number;
-  /** The call has just failed, so a retry's join is among the entries that the leader has not compacted. */
+  /** The call has just failed, so the leader has probably not compacted the join of a retry. */
   readonly isRecent: boolean;
 }
 

@@ -56,7 +56,7 @@ export class WaiterDeletions implements WaiterKeys {
     const { node } = consensus;
     const { term, lastIndex } = node;
     // The compacted entries may have the join of an earlier call, which holds the lock if the key is first.
-    const isPartial = isRecent && index + 1 < node.firstIndex;
+    const isPartial = isRecent && index + 1 < node.firstIndex && this.#allMembersRecheck();
     if (isPartial) index = node.firstIndex - 1;
     let objection: WaiterOutcome | undefined;
     /** Advances `index` by one slice. A leader's log only grows within its term. */
@@ -81,6 +81,12 @@ export class WaiterDeletions implements WaiterKeys {
     );
     if (isPartial) objection ??= "unavailable";
     return objection ?? (error === undefined || isFinal(error) ? "done" : "again");
+  }
+
+  /** A retry that has lost its key fails at a quorate member. At an etcd member, a Campaign would succeed without its key. */
+  #allMembersRecheck(): boolean {
+    const { node, leaderLoss } = this.#parts.base.consensus;
+    return this.#parts.membership.members().every(({ id }) => id === node.id || leaderLoss.isQuorate(id));
   }
 
   mayBeJoin({ type, data }: Entry, key: Uint8Array): boolean {

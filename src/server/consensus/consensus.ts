@@ -136,7 +136,7 @@ export class Consensus {
         this.backlog.isFull ? 0 : Math.min(backend.bufferCapacity, this.admitProposals(queuedMs)),
       waitForCapacity: () => this.#scheduleFlushRetry(),
       reachesLeader: () => this.#reachesLeader,
-      canBind: () => this.node.isLeader || this.leaderLoss.acceptsBoundProposals(this.node.lead),
+      canBind: () => this.node.isLeader || this.leaderLoss.isQuorate(this.node.lead),
     });
     const { node } = this;
     const { heartbeatIntervalMs, electionTimeoutMs } = config;

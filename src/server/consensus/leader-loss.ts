@@ -75,8 +75,8 @@ export class LeaderLoss {
     return isRecent && node.lead !== NONE && !this.isLeaderSilent;
   }
 
-  /** A peer that announces its leader lease also accepts proposals that are bound to a term. */
-  acceptsBoundProposals(peerId: bigint): boolean {
+  /** Only a peer that runs quorate announces its leader lease. It also accepts proposals that are bound to a term. */
+  isQuorate(peerId: bigint): boolean {
     return this.#leaseDurationsMs.get(peerId) !== undefined;
   }
 

@@ -11,6 +11,7 @@ import { call } from "../../../../test/support/service-member.ts";
 import { type Method, methods } from "../../../client/methods.ts";
 import { PeerClient } from "../../../peer/client.ts";
 import { WaiterDeletions } from "../../cluster/waiter-deletions.ts";
+import { LeaderLoss } from "../../consensus/leader-loss.ts";
 
 const name = Buffer.from("q");
 const holderKey = { key: Buffer.from("q/1") };
@@ -393,6 +394,21 @@ describe.each(["the log", "a snapshot"])("a call fails at a silent member that n
     await served.cluster.scheduler.runFor(afterMs);
     if (afterMs > 1000) await write(served);
     expect(await queueAfterHealing(served)).toEqual([1n, 2n]);
+  });
+
+  test.each([false, true])("a retry before further writes never leads without its key; etcd: %s", async (hasEtcd) => {
+    const served = await startSilent();
+    const { cluster, leader, other } = served;
+    const isQuorate = vi.spyOn(LeaderLoss.prototype, "isQuorate");
+    onTestFinished(() => isQuorate.mockRestore());
+    isQuorate.mockImplementation((id) => !hasEtcd || id !== other.member.memberId);
+    served.fail();
+    const retry = outcomeOf(other.send(recipes.campaign, { name, lease: 2n }));
+    await write(served);
+    const isKept = hasEtcd || source === "the log";
+    expect(await queueAfterHealing(served)).toEqual(isKept ? [1n, 2n] : [1n]);
+    await leader.call(methods.deleteRange, holderKey);
+    expect(String(await cluster.run(retry)).includes("election: not leader")).toBe(!isKept);
   });
 
   test("an earlier call that leads keeps the key", async () => {
