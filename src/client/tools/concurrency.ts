@@ -1,6 +1,11 @@
 /** Sessions, locks and elections for etcdctl. They follow clientv3's `concurrency` package; see lock-recipe.ts. */
 import { emptyBytes } from "../../base/bytes.ts";
-import { DeleteRangeRequest, type RangeResponse, ResponseHeader } from "../../wire/gen/etcdserverpb/rpc.ts";
+import {
+  DeleteRangeRequest,
+  type RangeResponse,
+  ResponseHeader,
+  type TxnResponse,
+} from "../../wire/gen/etcdserverpb/rpc.ts";
 import { Event_EventType, type KeyValue } from "../../wire/gen/mvccpb/kv.ts";
 import {
   contenderKey,
@@ -21,6 +26,8 @@ import { Watches } from "./watches.ts";
 
 /** Default session TTL. */
 export const sessionTtlSeconds = 60;
+/** How long an interrupted command waits for the revocation of its lease. */
+const revokeTimeoutMs = 1_000;
 
 /** A lease that is kept alive until the session is stopped or the process exits. */
 export class Session {
@@ -43,6 +50,18 @@ export class Session {
       ended = resolve;
     });
     LeaseKeeper.start(client, leaseId, { response: () => undefined, ended: () => ended() });
+  }
+
+  /** An interrupted transaction may still create its key, and even after a deletion. Revoking the lease covers both orders. */
+  async enqueue(txn: ReturnType<typeof enqueueTxn>, signal: AbortSignal): Promise<TxnResponse> {
+    try {
+      return await this.client.call(methods.txn, txn, { signal, isRepeatable: true });
+    } catch (error) {
+      const options = { timeoutMs: revokeTimeoutMs };
+      if (signal.aborted)
+        await this.client.call(methods.leaseRevoke, { ID: this.leaseId }, options).catch(() => undefined);
+      throw error;
+    }
   }
 }
 
@@ -78,7 +97,7 @@ export class Mutex {
     const { client, leaseId } = this.#session;
     const key = contenderKey(this.#queue, leaseId);
     const enqueue = enqueueTxn({ key, value: emptyBytes, lease: leaseId }, holderQuery(this.#queue));
-    const response = await client.call(methods.txn, enqueue, { signal, isRepeatable: true });
+    const response = await this.#session.enqueue(enqueue, signal);
     const createRevision = enqueuedRevision(response);
     this.#claim = { key, createRevision, header: response.header };
     const owner = response.responses[1]?.responseRange?.kvs[0];
@@ -121,7 +140,7 @@ export class Election {
     const { client, leaseId } = this.#session;
     const key = contenderKey(this.#queue, leaseId);
     const enqueue = enqueueTxn({ key, value: proposal, lease: leaseId });
-    const response = await client.call(methods.txn, enqueue, { signal, isRepeatable: true });
+    const response = await this.#session.enqueue(enqueue, signal);
     const createRevision = enqueuedRevision(response);
     this.#claim = { key, createRevision, header: response.header };
     try {
