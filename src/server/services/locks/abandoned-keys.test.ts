@@ -408,7 +408,7 @@ describe.each(["the log", "a snapshot"])("a call fails at a silent member that n
     const isKept = hasEtcd || source === "the log";
     expect(await queueAfterHealing(served)).toEqual(isKept ? [1n, 2n] : [1n]);
     await leader.call(methods.deleteRange, holderKey);
-    expect(String(await cluster.run(retry)).includes("election: not leader")).toBe(!isKept);
+    expect((await cluster.run(retry)).includes("election: not leader")).toBe(!isKept);
   });
 
   test("an earlier call that leads keeps the key", async () => {
